@@ -45,6 +45,8 @@ pub(crate) struct PoolView {
     pub(crate) fail_open: bool,
     pub(crate) members: Vec<MemberSpec>,
     pub(crate) dns_members: Vec<DnsMember>,
+    pub(crate) services: Vec<ballast_model::PoolService>,
+    pub(crate) discovered_states: Vec<ballast_model::spec::pool::discovered::DiscoveredState>,
 }
 
 /// The displayed fields of a virtual server.

@@ -28,6 +28,7 @@ pub(crate) fn initial_document(kind: Kind, taken: &[u8]) -> Value {
     let spec = match kind {
         Kind::Monitor => json!({ "type": "http", "http": {} }),
         Kind::Pool => json!({ "members": [{}] }),
+        Kind::DiscoverySource => json!({ "type": "consul" }),
         Kind::DnsZone => json!({ "name_servers": [{}] }),
         Kind::GlobalName => json!({ "targets": [{}] }),
         Kind::Notifier => json!({ "webhook": { "format": "slack" } }),
@@ -157,6 +158,7 @@ pub(crate) fn outgoing(forms: &Forms, kind: Kind, document: &Value) -> Value {
 
 /// Removes the administrative state of a pool's members, so that saving the pool does not change it.
 pub(crate) fn remove_member_states(document: &mut Value) {
+    document.get_mut("spec").and_then(|it| it.as_object_mut()?.remove("discovered_states"));
     for list in ["/spec/members", "/spec/dns_members"] {
         let members = document.pointer_mut(list).and_then(Value::as_array_mut);
         for member in members.into_iter().flatten().filter_map(Value::as_object_mut) {

@@ -195,7 +195,8 @@ impl Field {
     pub(crate) fn is_secret(&self) -> bool {
         matches!(
             self.name.as_str(),
-            "hmac_key"
+            "acl_token"
+                | "hmac_key"
                 | "passphrase"
                 | "password"
                 | "routing_key"

@@ -131,6 +131,14 @@ fn describe(kind: Kind) -> (&'static str, &'static str, &'static str, Symbol) {
             tr!("A backup schedule stores encrypted backups in a directory or an S3 bucket."),
             Symbol::Path("M2 3h12v3H2ZM3 6v7h10V6M6.5 9h3"),
         ),
+        Kind::DiscoverySource => (
+            "discovery source",
+            tr!("Discovery sources"),
+            tr!(
+                "A discovery source is a Consul catalog, or a Docker or Podman engine, that pools take their members from."
+            ),
+            Symbol::Search,
+        ),
         Kind::Notifier => (
             "notifier",
             tr!("Notifiers"),

@@ -69,7 +69,11 @@ pub(crate) fn sections(may: impl Fn(Role) -> bool) -> Vec<Vec<Destination>> {
             D::of(Kind::Policy, "policies").optional(),
             D::of(Kind::Script, "scripts").optional(),
         ],
-        vec![D::of(Kind::Pool, "members"), D::of(Kind::Monitor, "monitors")],
+        vec![
+            D::of(Kind::Pool, "members"),
+            D::of(Kind::Monitor, "monitors"),
+            D::of(Kind::DiscoverySource, "discovery"),
+        ],
         vec![D::new("/servers", tr!("Servers"), Symbol::Nodes, "recipes/patch-a-server")],
         vec![D::of(Kind::Certificate, "tls"), D::of(Kind::AcmeAccount, "certificates").optional()],
         vec![

@@ -251,7 +251,7 @@ pub(crate) struct MemberRow {
     pub(crate) condition: Condition,
     /// Nodes that do not yet act on the wished state.
     pub(crate) lagging: Vec<String>,
-    /// Whether it is an address of a host name or a workload, whose state cannot be set in the pool.
+    /// Whether it is discovered or a workload, and so cannot be edited in the pool.
     pub(crate) is_resolved: bool,
     /// Whether it is a workload of a mesh service.
     pub(crate) is_workload: bool,
@@ -313,22 +313,26 @@ impl MemberRow {
     }
 }
 
-/// The row of a member that the pool does not declare: an address of a host name, or a workload of a mesh service.
+/// The row of a member that the pool does not declare: a discovered one, or a workload of a mesh service.
 fn resolved(spec: &PoolView, name: &str, seen: Vec<Seen>) -> Option<MemberRow> {
     let status = &seen.first()?.status;
     let address = status.address.parse().ok()?;
     // A scoped account may see the pool without its service, so the pool alone must decide.
-    let is_workload = spec.members.is_empty() && spec.dns_members.is_empty();
+    let is_workload =
+        spec.members.is_empty() && spec.dns_members.is_empty() && spec.services.is_empty();
     let member = MemberSpec::new(address);
-    let weight = match is_workload {
-        true => member.weight,
-        false => spec.dns_members.iter().find(|dns| dns.member_name(address) == name)?.weight,
+    let weight = match spec.dns_members.iter().find(|dns| dns.member_name(address) == name) {
+        Some(dns) => dns.weight,
+        None if is_workload => member.weight,
+        None => spec.services.first()?.weight,
     };
+    let state = spec.discovered_states.iter().find(|it| it.member == name);
     let spec = MemberSpec {
         name: Some(name.to_owned()),
         weight,
         // What its name says, or that it is leaving.
         admin_state: status.admin_state,
+        drain_until_ms: state.and_then(|it| it.drain_until_ms),
         ..member
     };
     Some(MemberRow {

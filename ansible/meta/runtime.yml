@@ -16,6 +16,7 @@ action_groups:
     - connection_info
     - continue_alone
     - credential_set
+    - discovery_source
     - dns_zone
     - failover
     - global_name

@@ -245,6 +245,7 @@ impl NodeView for View {
             defenses: Vec::new(),
             gslb: None,
             backup_schedules: Vec::new(),
+            discovery: Vec::new(),
             notifiers: Vec::new(),
             scripts: Vec::new(),
             waf_rule_sets: Vec::new(),

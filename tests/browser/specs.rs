@@ -19,7 +19,7 @@ macro_rules! specs {
 }
 
 specs! {
-    autopilot changes chinese console daily domains filters finding global ground ha import jobs
+    autopilot changes chinese console daily discovery domains filters finding global ground ha import jobs
     layout making manual mesh numbers pair policy readme scope scripts security site sites tutorial
 }
 

@@ -16,6 +16,7 @@ mod check;
 mod compare;
 mod console;
 mod demo;
+mod discovery;
 mod fnv;
 mod fuzz;
 mod kubernetes;
@@ -92,6 +93,8 @@ enum Task {
     Release(package::release::Options),
     /// Restore a scheduled backup from a real S3-compatible server; as root.
     S3,
+    /// Test service discovery against a real Consul and a real Podman; as root.
+    Discovery,
     /// Pack programs that are built already, for suites that install them.
     #[command(hide = true)]
     Pack {
@@ -244,6 +247,7 @@ fn perform(task: Task) -> Result<()> {
             dist(profile, [try_out, image, appliance])
         }
         Task::Release(options) => package::release::run(&options),
+        Task::Discovery => discovery::run(),
         Task::S3 => package::appliance::test_bucket(),
         Task::Pack { programs, folder } => {
             package::pack(&package::programs_in(&programs), &folder, package::Packing::Quick)

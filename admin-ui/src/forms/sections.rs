@@ -115,10 +115,10 @@ fn of_pool() -> Vec<Section> {
         ),
         section(
             "discovery",
-            tr!("DNS discovery"),
-            tr!("Host names whose addresses become members automatically."),
-            "members#dns-service-discovery",
-            "dns_members",
+            tr!("Service discovery"),
+            tr!("Members that come from DNS, Consul, Docker or Podman."),
+            "discovery",
+            "dns_members services",
         ),
     ]
 }

@@ -59,6 +59,7 @@ fn report(name: &str, parts: Option<Vec<GroupStatus>>) -> NodeReport {
         pools: Vec::new(),
         unavailable_roots: Vec::new(),
         backup_schedules: Vec::new(),
+        discovery: Vec::new(),
         notifiers: Vec::new(),
         scripts: Vec::new(),
         waf_rule_sets: Vec::new(),

@@ -2,6 +2,7 @@
 
 pub(super) mod backup_schedule;
 mod controlled;
+mod discovery_source;
 mod entries;
 mod notifier;
 mod script;
@@ -94,6 +95,7 @@ fn Named(kind: Kind, name: String) -> impl IntoView {
     let entries = match kind {
         Kind::BackupSchedule => Some(backup_schedule::card(&name)),
         Kind::CredentialSet => Some(entries::credentials(document_in(read))),
+        Kind::DiscoverySource => Some(discovery_source::card(name.clone())),
         Kind::Mesh => Some(mesh_link("")),
         Kind::MeshService => Some(mesh_link(&name)),
         Kind::Monitor => Some(entries::checked_members(name.clone())),
@@ -109,6 +111,7 @@ fn Named(kind: Kind, name: String) -> impl IntoView {
         kind,
         Kind::BackupSchedule
             | Kind::BgpPeer
+            | Kind::DiscoverySource
             | Kind::DnsZone
             | Kind::GlobalName
             | Kind::GlobalSite

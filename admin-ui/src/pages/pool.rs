@@ -141,6 +141,10 @@ fn facts(live: Live, pool: &Resource<PoolView>) -> AnyView {
         let text = [vec![format!("{}: {addresses}", host.host)], faults].concat().join("; ");
         pair(tr!("Host name"), text.into_any())
     });
+    let services = pool.spec.services.iter().map(|it| {
+        let href = format!("{}/{}", crate::kind::list_path(Kind::DiscoverySource), it.source);
+        pair(tr!("Discovered service"), view! { <a href=href>{it.key()}</a> }.into_any())
+    });
     view! {
         <dl class="facts-list">
             {pair(tr!("Algorithm"), algorithm_text(pool.spec.algorithm).into_any())}
@@ -149,6 +153,7 @@ fn facts(live: Live, pool: &Resource<PoolView>) -> AnyView {
             {pair(tr!("If all members are down"), when_all_down.into_any())}
             {pair(tr!("Revision"), format::count(pool.revision).into_any())}
             {hosts.collect_view()}
+            {services.collect_view()}
         </dl>
     }
     .into_any()

@@ -31,6 +31,7 @@ fn status(nodes: &[(&str, u64, u64)]) -> ClusterStatus {
             pools: Vec::new(),
             unavailable_roots: Vec::new(),
             backup_schedules: Vec::new(),
+            discovery: Vec::new(),
             notifiers: Vec::new(),
             scripts: Vec::new(),
             waf_rule_sets: Vec::new(),

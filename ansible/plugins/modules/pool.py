@@ -221,6 +221,33 @@ options:
             weight balance the load to within 1%.
           - The default is C(65537).
         type: int
+  discovered_states:
+    description:
+      - >-
+        The members from C(dns_members) and C(services) that are out of service (up to 256). Set by draining,
+        disabling or enabling a member. An update of the pool keeps the stored list.
+    type: list
+    elements: dict
+    suboptions:
+      admin_state:
+        description:
+          - Administrative state of the member.
+        type: str
+        choices:
+          - disabled
+          - draining
+          - enabled
+          - forced_offline
+        required: true
+      drain_until_ms:
+        description:
+          - Drain deadline, in milliseconds since the Unix epoch. If omitted, there is none.
+        type: int
+      member:
+        description:
+          - Name of the member when its state was set.
+        type: str
+        required: true
   dns_members:
     description:
       - Host names for DNS service discovery (up to 64). Each resolved address becomes a member.
@@ -847,6 +874,63 @@ options:
     choices:
       - v1
       - v2
+  services:
+    description:
+      - Services in Consul, Docker or Podman (up to 32). Each healthy instance becomes a member.
+    type: list
+    elements: dict
+    suboptions:
+      connection_limit:
+        description:
+          - >-
+            Maximum number of concurrent requests or TCP connections to each instance, per node (1 to 1,000,000). If
+            omitted, there is no limit.
+        type: int
+      drain_s:
+        description:
+          - How long an instance that has left the service is drained before it is removed, in seconds (0 to 1 day).
+          - The default is C(60).
+        type: int
+      instance_max_count:
+        description:
+          - >-
+            Maximum number of instances used as members (1 to 4,096). If there are more, current members are
+            preferred.
+          - The default is C(128).
+        type: int
+      port:
+        description:
+          - >-
+            Port that the instances listen on (1 to 65,535). If omitted, it is the port in Consul, the container's
+            label C(ballast.port), or the container's only exposed port.
+        type: int
+      priority:
+        description:
+          - Priority group of the instances, as for a member's C(priority).
+          - The default is C(0).
+        type: int
+      service:
+        description:
+          - Name of the Consul service, or the value of the containers' label C(ballast.service) (1 to 1,024 bytes).
+        type: str
+        required: true
+      source:
+        description:
+          - Name of the discovery source.
+        type: str
+        required: true
+      tags:
+        description:
+          - >-
+            Tags that an instance must all have: Consul's tags, or those in the container's label C(ballast.tags) (up
+            to 16).
+        type: list
+        elements: str
+      weight:
+        description:
+          - Weight of each instance (1 to 256). It is multiplied by the instance's weight in Consul.
+          - The default is C(1).
+        type: int
   slow_start_s:
     description:
       - >-

@@ -28,8 +28,8 @@ options:
     description:
       - The member's name, or its C(address:port).
       - >-
-        Members discovered through the pool's C(dns_members) can't be changed individually, so the module fails for
-        them.
+        A member from the pool's C(dns_members) or C(services) can be drained, disabled and enabled, but not edited or
+        removed. Select it by its full name or its address.
     type: str
   address:
     description:
@@ -220,6 +220,7 @@ class Member:
             raise ClientError(f"pool {self.pool} does not exist", code="not_found")
         self.is_monitored = bool(pool and pool["spec"].get("monitors"))
         self.before = None
+        self.is_discovered = False
         if pool:
             # Sockets in different directories can have the same file name, so the path comes first.
             by_path = self.find_by_address(pool) if not parameters["member"] and parameters["path"] else None
@@ -232,34 +233,38 @@ class Member:
         self.silent: dict[str, float] = {}
         self.after = self.before
         self.observed: list[dict[str, Any]] = []
-        if pool and pool["spec"].get("dns_members"):
-            self.refuse_dns(pool["spec"]["dns_members"])
+        if pool and (pool["spec"].get("dns_members") or pool["spec"].get("services")):
+            self.adopt_discovered(pool)
         if not self.before and not self.has_endpoint and parameters["state"] != "absent":
             is_taken_out = parameters["state"] in TAKE_OUT
             advice = "check the member's name" if is_taken_out else "set address and port to add it"
             raise UnknownMember(f"pool {self.pool} has no member {self.name}; {advice}", code="not_found")
         self.check_if_state()
 
-    def refuse_dns(self, entries: list[dict[str, Any]]) -> None:
-        """Fails if the server is a member through DNS, where this module can't change it."""
+    def adopt_discovered(self, pool: dict[str, Any]) -> None:
+        """Selects the discovered member that the task means. Fails if the task would edit or remove it."""
         state = self.module.params["state"]
         is_added = state == "present" and self.has_endpoint
-        # A static member may share its address with one from DNS, but draining it would not drain the server.
+        # A static member may share its address with a discovered one, but draining it would not drain the server.
         if is_added or (self.before and state != "drained"):
             return
         address = endpoint_of(self.before or self.settings) if self.before or self.has_endpoint else self.name
-        hosts = [it["host"] for it in entries if self.name in (it["host"], f"{it['host']}:{it.get('port')}")]
         nodes = self.api.get("pools", self.pool, query={"status": True})["status"]["nodes"]
-        for seen in (it for node in nodes for it in node.get("members", [])):
-            if "@" in seen["member"] and (seen["member"] == self.name or seen["address"] == address):
-                hosts.append(seen["member"].partition("@")[0])
-        if hosts:
+        known = [it for node in nodes for it in node.get("members", [])] + pool["spec"].get("discovered_states", [])
+        names = [it["member"] for it in known if it["member"] == self.name or it["member"].endswith(f"@{address}")]
+        names = [it for it in names if "@" in it]
+        entries = pool["spec"].get("dns_members", [])
+        is_entry = any(self.name in (it["host"], f"{it['host']}:{it.get('port')}") for it in entries)
+        is_edited = state == "absent" or not set(self.settings) <= {"address", "port"}
+        if is_entry or (names and (self.before or is_edited)):
             raise ClientError(
-                f"{address} in pool {self.pool} comes from the DNS name {hosts[0]} and cannot be changed individually. "
-                "To drain one address, remove it from DNS or use an agent monitor; to drain all, set admin_state in "
-                "dns_members",
+                f"{address} in pool {self.pool} is discovered, and cannot be edited or deleted. To take one server out "
+                "of service, drain it by its discovered name; to change all of them, edit the pool",
                 code="member_from_dns",
             )
+        if names:
+            self.name, self.settings, self.is_discovered = names[0], {}, True
+            self.before = self.after = self.find(pool)
 
     def check_if_state(self) -> None:
         """Fails unless the member is in the state that the task requires."""
@@ -273,6 +278,8 @@ class Member:
 
     def find(self, pool: dict[str, Any]) -> Any:
         """The member in its pool, or None."""
+        if self.is_discovered:
+            return discovered(pool["spec"], self.name)
         members = pool["spec"].get("members", [])
         return next((it for it in members if (it.get("name") or name_of(it)) == self.name), None)
 
@@ -438,6 +445,18 @@ class Member:
         seen = self.look()
         sick = [f"{it['node']}: {why_not_serving(it)}" for it in seen if why_not_serving(it)]
         return "; ".join(sick) if seen else "no node reports the member"
+
+
+def discovered(pool: dict[str, Any], name: str) -> dict[str, Any]:
+    """A discovered member with its state. An instance keeps that at any address, and a host name at one."""
+    origin, _, endpoint = name.partition("@")
+    address, _, port = endpoint.rpartition(":")
+    is_host = any(it["host"] == origin for it in pool.get("dns_members", []))
+    member = {"name": name, "address": address.strip("[]"), "port": int(port), "admin_state": "enabled"}
+    for state in pool.get("discovered_states", []):
+        if state["member"] == name or (not is_host and state["member"].startswith(f"{origin}@")):
+            member.update({key: value for key, value in state.items() if key != "member"})
+    return member
 
 
 def why_not_serving(seen: dict[str, Any]) -> str:

@@ -60,6 +60,8 @@
         name: "{{ item }}"
         state: absent
       loop: [alive, health, dns]
+    - name: Delete a discovery source
+      ballast.lb.discovery_source: {name: consul, state: absent}
     - name: Delete a backup schedule
       ballast.lb.backup_schedule: {name: daily, state: absent}
     - name: Delete an identity provider

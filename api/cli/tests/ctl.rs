@@ -81,6 +81,7 @@ impl NodeView for View {
             pools: Vec::new(),
             unavailable_roots: Vec::new(),
             backup_schedules: Vec::new(),
+            discovery: Vec::new(),
             notifiers: Vec::new(),
             scripts: Vec::new(),
             waf_rule_sets: Vec::new(),

@@ -38,7 +38,8 @@ pub use log::{command, key_change};
 pub use report::autopilot::{adaptive, simulation};
 pub use report::routing::{bgp, gslb};
 pub use report::{
-    backup_schedule, cache, explain, ha, measurements, notifier, packets, script, security, status,
+    backup_schedule, cache, discovery, explain, ha, measurements, notifier, packets, script,
+    security, status,
 };
 pub use spec::incident;
 pub use state::format;
@@ -120,6 +121,7 @@ pub use spec::pool::persistence_table::PersistenceTableSettings;
 pub use spec::pool::proxy_protocol::{AnnouncedDatagrams, ProxyProtocolVersion, tcp_line};
 pub use spec::pool::queue::QueueSettings;
 pub use spec::pool::retry::{RetryCause, RetryPolicy};
+pub use spec::pool::services::PoolService;
 pub use spec::pool::tls::PoolTls;
 pub use spec::pool::{AdminState, Algorithm, MemberSpec};
 pub use spec::scope::{LabelSelector, Scope};

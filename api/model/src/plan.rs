@@ -275,6 +275,7 @@ fn shown(draft: &AnyDraft) -> Value {
 
 /// Fields whose values nobody is shown, wherever they stand.
 const SECRETS: &[&str] = &[
+    "acl_token",
     "hmac_key",
     "private_key_pem",
     "private_key_sealed",
@@ -347,6 +348,7 @@ fn pool_warnings(config: &Config, draft: &Draft<PoolSpec>) -> Vec<Warning> {
         |code, message| warnings.push(Warning::about(code, Kind::Pool, &draft.name, message));
     let usable = |pool: &PoolSpec| {
         pool.members.iter().any(|m| m.admin_state == AdminState::Enabled && m.weight > 0)
+            || !pool.services.is_empty()
             || pool.dns_members.iter().any(|m| m.admin_state == AdminState::Enabled && m.weight > 0)
     };
     let previous = config.pools.get(&draft.name);

@@ -4,6 +4,7 @@ pub(crate) mod acme;
 pub(crate) mod autopilot;
 pub mod backup_schedule;
 pub mod cache;
+pub mod discovery;
 pub mod explain;
 pub mod ha;
 pub mod measurements;

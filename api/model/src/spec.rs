@@ -8,6 +8,7 @@ pub mod backup_schedule;
 pub mod bgp_peer;
 pub mod certificate;
 pub mod credential_set;
+pub mod discovery_source;
 pub mod dns_zone;
 pub mod filters;
 pub(crate) mod geoip;

@@ -28,10 +28,13 @@ const MODULE: &str = "
   tasks:
     - ballast.lb.pool_member: '{{ item }}'
       loop:
-        - {pool: named, address: '{{ ip }}', port: '{{ port }}', state: drained}
+        - {pool: named, member: app.test, state: drained}
         - {pool: named, member: 'app.test@{{ ip }}:{{ port }}', state: absent}
       register: result
       failed_when: result.code | default('') != 'member_from_dns'
+    - ballast.lb.pool_member: {pool: named, address: '{{ ip }}', port: '{{ port }}', state: drained}
+      register: result
+      failed_when: result.member.admin_state != 'forced_offline' or result is not changed
     - name: The second pool needs the member, so the first is not changed
       ballast.lb.pool_member: {pool: [shop, other], member: app1, state: drained, min_healthy: 1}
       register: result
@@ -179,10 +182,13 @@ async fn members_are_not_reported_as_drained_or_healthy_unless_they_are() -> Res
     let world = World::start().await?;
     let address = world.origins[0].http();
     let entry = format!("app.test:{}", address.port());
-    for member in [address.to_string(), format!("app.test@{address}"), entry] {
-        let error = world.ctl(&format!("member drain named {member} -o json")).await.err();
-        let said = format!("{:#}", error.context("it was drained")?);
-        ensure!(said.contains(r#""code": "member_from_dns""#), "{said}");
+    let error = world.ctl(&format!("member drain named {entry} -o json")).await.err();
+    let said = format!("{:#}", error.context("it was drained")?);
+    ensure!(said.contains(r#""code": "member_from_dns""#), "{said}");
+    for member in [address.to_string(), format!("app.test@{address}")] {
+        let said = world.ctl(&format!("member drain named {member} --wait")).await?;
+        ensure!(said.starts_with(&format!("named/app.test@{address}: draining")), "{said}");
+        world.ctl(&format!("member enable named {member} --wait")).await?;
     }
     let (client, options) = (world.cluster.client(), ballast_client::WriteOptions::new());
     let twin = MemberSpec { admin_state: AdminState::ForcedOffline, ..MemberSpec::new(address) };

@@ -12,6 +12,7 @@ mod cache;
 mod churn;
 mod contract;
 mod deploy;
+mod discovery;
 mod explain;
 mod generated_client;
 mod header_secrets;

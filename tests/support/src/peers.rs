@@ -1,10 +1,12 @@
 //! Other people's routers, run on hosts of the lab: what Ballast must agree with.
 
+pub mod consul;
 pub mod frr;
 pub mod haproxy;
 pub mod keepalived;
 pub mod knot;
 pub mod pebble;
+pub mod podman;
 pub mod router;
 pub mod slapd;
 

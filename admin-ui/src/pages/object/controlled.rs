@@ -1,6 +1,7 @@
 //! Marks a resource that a controller owns, and links to its source.
 
 use ballast_model::resource::Labels;
+use ballast_model::spec::discovery_source::CONTROLLER;
 use leptos::prelude::*;
 
 use crate::components::{Badge, Tone};
@@ -12,9 +13,10 @@ pub(super) fn mark(labels: &Labels) -> Option<AnyView> {
         .get("ballast.lb/source-url")
         .filter(|it| it.starts_with("https://") || it.starts_with("http://"));
     let link = url.cloned().map(|href| view! { <a href=href target="_blank" rel="noreferrer">{tr!("Open the source object")}</a> });
-    let (text, hint) = (
-        say!("Managed by {name}", name),
-        tr!("Change it in Kubernetes. The controller overwrites edits made here."),
-    );
+    let text = say!("Managed by {name}", name);
+    let hint = match name == CONTROLLER {
+        true => tr!("Container labels have created it, and decide its domains and members."),
+        false => tr!("Change it in Kubernetes. The controller overwrites edits made here."),
+    };
     Some(view! { <p><Badge tone=Tone::Accent text /> " " {hint} " " {link}</p> }.into_any())
 }

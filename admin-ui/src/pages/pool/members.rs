@@ -86,7 +86,7 @@ pub(super) fn Members(
         {list}
         {mesh_note}
         <Show when=move || has_resolved.get() && !is_mesh() && session.may(Role::Operator)>
-            <p class="quiet small members-note">{tr!("Members discovered through DNS have no buttons because they share the state and weight of their DNS entry. Edit the pool to change the entry.")}</p>
+            <p class="quiet small members-note">{tr!("Discovered members can be drained or disabled one by one. To change their other settings, edit the pool.")}</p>
         </Show>
         <MemberDialog rows member=opened may_edit edit />
         <AddDialog pool=name.clone() open=adding />
@@ -186,11 +186,10 @@ fn MemberList(
         let row = Memo::new(move |_| {
             rows.with(|rows| rows.iter().find(|row| row.name == wanted).cloned())
         });
-        // The admin state is set on a host name, not on each address that it resolves to.
         let may_act = move || {
             is_own.get()
                 && session.may(Role::Operator)
-                && row.with(|row| row.as_ref().is_some_and(|row| !row.is_resolved))
+                && row.with(|row| row.as_ref().is_some_and(|row| !row.is_workload))
         };
         let buttons = move || view! { <ActionButtons name=name.clone() row actions /> };
         view! { <Show when=may_act>{buttons()}</Show> }.into_any()
@@ -252,24 +251,25 @@ fn bulk_actions(
     let declared = move |names: Vec<String>| {
         let found = rows.with_untracked(|rows| {
             let is_it = |row: &&MemberRow| !row.is_resolved && names.contains(&row.name);
-            let states = rows.iter().filter(is_it);
-            states.map(|row| (row.name.clone(), row.spec.admin_state)).collect::<Vec<_>>()
+            rows.iter().filter(is_it).map(|row| row.name.clone()).collect::<Vec<_>>()
         });
         if found.is_empty() {
             let problem = Problem::new(
                 0,
                 "resolved",
-                tr!("Members discovered through DNS cannot be edited individually"),
-                tr!("Edit the pool to change the DNS entry."),
+                tr!("Discovered members cannot be edited individually"),
+                tr!("Edit the pool to change its host names or services."),
             );
-            toasts
-                .bad(tr!("Members discovered through DNS cannot be edited individually"), &problem);
+            toasts.bad(tr!("Discovered members cannot be edited individually"), &problem);
         }
         found
     };
     let state = |text, symbol, action: MemberAction| {
-        let run = Callback::new(move |names| {
-            let members = declared(names);
+        let run = Callback::new(move |names: Vec<String>| {
+            let members: Vec<_> = rows.with_untracked(|rows| {
+                let chosen = rows.iter().filter(|row| names.contains(&row.name));
+                chosen.map(|row| (row.name.clone(), row.spec.admin_state)).collect()
+            });
             if !members.is_empty() {
                 actions.press(members, action);
             }
@@ -278,7 +278,7 @@ fn bulk_actions(
     };
     let change = |text, symbol, chosen: RwSignal<Vec<String>>| {
         let run = Callback::new(move |names| {
-            chosen.set(declared(names).into_iter().map(|(name, _)| name).collect());
+            chosen.set(declared(names));
         });
         BulkAction { text, symbol, look: Look::Plain, run, allows: None }
     };

@@ -63,6 +63,19 @@ OPTIONS = {
             "table_size": {"type": "int"},
         },
     },
+    "discovered_states": {
+        "type": "list",
+        "elements": "dict",
+        "options": {
+            "admin_state": {
+                "type": "str",
+                "choices": ["disabled", "draining", "enabled", "forced_offline"],
+                "required": True,
+            },
+            "drain_until_ms": {"type": "int"},
+            "member": {"type": "str", "required": True},
+        },
+    },
     "dns_members": {
         "type": "list",
         "elements": "dict",
@@ -183,6 +196,21 @@ OPTIONS = {
         },
     },
     "send_proxy_protocol": {"type": "str", "choices": ["v1", "v2"]},
+    "services": {
+        "type": "list",
+        "elements": "dict",
+        "options": {
+            "connection_limit": {"type": "int"},
+            "drain_s": {"type": "int"},
+            "instance_max_count": {"type": "int"},
+            "port": {"type": "int"},
+            "priority": {"type": "int"},
+            "service": {"type": "str", "required": True},
+            "source": {"type": "str", "required": True},
+            "tags": {"type": "list", "elements": "str"},
+            "weight": {"type": "int"},
+        },
+    },
     "slow_start_s": {"type": "int"},
     "source_addresses": {"type": "list", "elements": "str"},
     "tls": {

@@ -60,6 +60,9 @@
 - name: Manage global names
   ansible.builtin.import_tasks: ../../../tools/examples/global_name.yml
 
+- name: Manage discovery sources
+  ansible.builtin.import_tasks: ../../../tools/examples/discovery_source.yml
+
 - name: Manage backup schedules
   ansible.builtin.import_tasks: ../../../tools/examples/backup_schedule.yml
 

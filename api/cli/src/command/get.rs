@@ -23,6 +23,7 @@ mod routing;
 mod sites;
 
 mod credentials;
+mod discovery;
 mod members;
 mod packets;
 mod rules;
@@ -66,6 +67,7 @@ impl Get {
                 // Members are shown as each node sees them, certificates with what they say of themselves.
                 Kind::Certificate
                 | Kind::BackupSchedule
+                | Kind::DiscoverySource
                 | Kind::Notifier
                 | Kind::Policy
                 | Kind::Pool
@@ -132,6 +134,9 @@ pub(super) fn render_one(kind: Kind, value: Value, colours: bool) -> Result<Stri
         text += "\n\n";
         text += &super::backup::schedule::status_table(&value["status"]).render(colours);
     }
+    if kind == Kind::DiscoverySource {
+        text += &discovery::render(&value["status"], colours);
+    }
     if kind == Kind::Notifier {
         text += &super::notifier::render_status(&value["status"]);
     }
@@ -174,6 +179,7 @@ fn table(kind: Kind, values: Vec<Value>) -> Result<Table, Failure> {
         Kind::BackupSchedule => {
             rows(values, super::backup::schedule::HEADINGS, super::backup::schedule::row)
         }
+        Kind::DiscoverySource => rows(values, discovery::HEADINGS, discovery::row),
         Kind::Notifier => rows(values, super::notifier::HEADINGS, super::notifier::row),
         Kind::Policy => rows(values, &["RULES", "POOLS"], policy),
         Kind::Pool => rows(values, &["ALGORITHM", "MEMBERS", "MONITORS"], pool),
@@ -417,7 +423,7 @@ fn node(spec: &NodeSpec) -> Vec<Field> {
 fn pool(spec: &PoolSpec) -> Vec<Field> {
     vec![
         spec.algorithm.as_str().into(),
-        (spec.members.len() + spec.dns_members.len()).to_string().into(),
+        (spec.members.len() + spec.dns_members.len() + spec.services.len()).to_string().into(),
         spec.monitors.join(" ").into(),
     ]
 }

@@ -1,10 +1,13 @@
 //! `member`: what operators do with a pool's members.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use ballast_client::{Client, ClientError, MemberAction, MemberGuard, Written};
-use ballast_model::member_wait::{MemberGoal, MemberWait, conflicting_change, find_member};
+use ballast_model::member_wait::{
+    MemberGoal, MemberWait, conflicting_change, find_discovered, find_member,
+};
 use ballast_model::simulation::SimulationRequest;
 use ballast_model::status::NodeReport;
 use ballast_model::{AdminState, MemberSpec, PoolSpec, Resource};
@@ -40,7 +43,7 @@ pub(crate) enum Member {
 pub(crate) struct Target {
     /// Pool name
     pool: String,
-    /// Member name, or its address and port
+    /// Member name, its address and port, or the name of a discovered container or instance
     member: String,
 }
 
@@ -145,7 +148,18 @@ impl Member {
         let written = client.guarded_member_action(pool, &target.member, action, guard, &options);
         let advised = |error| Failure::Client(error).with_hint("too_few_healthy_members", hint);
         let mut written: Written<Resource<PoolSpec>> = written.await.map_err(advised)?;
-        let Some(member) = find_member(&written.value.spec, &target.member).cloned() else {
+        let mut member = find_member(&written.value.spec, &target.member).cloned();
+        if member.is_none() && written.value.spec.has_discovery() {
+            let found =
+                find_discovered(&written.value, &target.member, &client.status().await?.nodes);
+            let Some(name) = found.first() else {
+                let text =
+                    format!("{pool}/{}: enabled, but not discovered at present", target.member);
+                return print_written(context.output, &written, &text);
+            };
+            member = written.value.spec.any_member(name).map(Cow::into_owned);
+        }
+        let Some(member) = member else {
             return Err(changed(format!("{pool}/{} was removed by another change", target.member)));
         };
         let name = member.name();
@@ -301,7 +315,7 @@ fn warn_of_other_uses(nodes: &[NodeReport], pool: &str, member: &MemberSpec) {
 fn has_enabled_member(pool: &PoolSpec) -> bool {
     let declared = pool.members.iter().map(|member| member.admin_state);
     let mut states = declared.chain(pool.dns_members.iter().map(|dns| dns.admin_state));
-    states.any(|state| state == AdminState::Enabled)
+    !pool.services.is_empty() || states.any(|state| state == AdminState::Enabled)
 }
 
 /// What the operator wants of a member, with the deadline where there is one.

@@ -370,6 +370,7 @@ fn cluster_status() -> ClusterStatus {
         pools: Vec::new(),
         unavailable_roots: Vec::new(),
         backup_schedules: Vec::new(),
+        discovery: Vec::new(),
         notifiers: Vec::new(),
         scripts: Vec::new(),
         waf_rule_sets: Vec::new(),

@@ -47,7 +47,7 @@ fn add(pointer: String, value: Value, is_element: bool, found: &mut Vec<FieldDif
 /// Goes by parts of names, so that secret fields of newer servers are hidden too.
 fn hide_secrets(value: &mut Value) {
     let is_secret = |name: &str| {
-        ["htpasswd", "passphrase", "password", "private_key", "secret"]
+        ["acl_token", "htpasswd", "passphrase", "password", "private_key", "secret"]
             .iter()
             .any(|part| name.contains(part))
             || (name.ends_with("_key") && name != "api_key")

@@ -6,9 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use crate::base::message::Message;
+use crate::base::resource::Resource;
 use crate::message;
 use crate::report::status::{Health, MemberStatus, NodeReport, NodeStatus};
 use crate::spec::node::NodeRole;
+use crate::spec::pool::discovered::split_name;
 use crate::spec::pool::{AdminState, MemberSpec, PoolSpec};
 
 /// How long a node must be silent before it is skipped, in ms. One lost status request says little.
@@ -130,6 +132,36 @@ pub fn find_member<'a>(pool: &'a PoolSpec, name_or_address: &str) -> Option<&'a 
     })
 }
 
+/// The names of the discovered members of `pool` that `query` can mean: by name, address, or instance. It includes those
+/// that are out of service and have disappeared.
+pub fn find_discovered(
+    pool: &Resource<PoolSpec>,
+    query: &str,
+    nodes: &[NodeReport],
+) -> Vec<String> {
+    let is_meant = |name: &&String| {
+        split_name(name).is_some_and(|(origin, address)| {
+            let is_instance = pool.spec.identity_of(name) == origin;
+            let is_prefix =
+                origin.strip_prefix(query).is_some_and(|it| it.is_empty() || it.starts_with('.'));
+            *name == query || query.parse() == Ok(address) || is_instance && is_prefix
+        })
+    };
+    let members = nodes.iter().flat_map(|node| &node.status).flat_map(|it| &it.members);
+    let mut members: Vec<_> = members.filter(|it| it.pool == pool.name).collect();
+    // An instance that has moved is still being drained at its former address.
+    members.sort_by_key(|it| it.admin_state != AdminState::Enabled);
+    let mut found: Vec<_> = members.iter().map(|it| &it.member).filter(is_meant).cloned().collect();
+    if found.is_empty() {
+        found.extend(
+            pool.spec.discovered_states.iter().map(|it| &it.member).filter(is_meant).cloned(),
+        );
+    }
+    let mut identities = BTreeSet::new();
+    found.retain(|it| identities.insert(pool.spec.identity_of(it).to_owned()));
+    found
+}
+
 /// How another change has invalidated a wait for `member`, which was set to `state`. `pool` is its pool at present.
 /// Check this after the nodes' reports, so that it is the more recent of the two.
 pub fn conflicting_change(
@@ -147,7 +179,7 @@ pub fn conflicting_change_message(
     pool: Option<&PoolSpec>,
 ) -> Option<Message> {
     let name = member.name();
-    Some(match pool.and_then(|pool| pool.member(&name)) {
+    Some(match pool.and_then(|pool| pool.any_member(&name)) {
         None => message!(
             "status.member_removed",
             "{name} was removed by another change during the wait; the history shows by whom",

@@ -352,6 +352,22 @@ limits! {
         pub const INCIDENT_ACTION_MAX_S: u64 = 315_360_000;
     }
 
+    "Service discovery" {
+        /// Maximum discovery sources.
+        pub const DISCOVERY_SOURCE_MAX_COUNT: usize = 128;
+        /// Maximum entries in a pool's `services`.
+        pub const POOL_SERVICE_MAX_COUNT: usize = 32;
+        /// Maximum length of a discovery source's URL or token, or of a service's name, in bytes.
+        pub const DISCOVERY_TEXT_MAX_BYTES: usize = 1_024;
+        /// Maximum size of a response from a discovery source, in bytes.
+        pub const DISCOVERY_RESPONSE_MAX_BYTES: usize = 32 << 20;
+        /// Maximum domains that the container labels of one source can ask for.
+        pub const LABEL_DOMAIN_MAX_COUNT: usize = 1_024;
+        /// Maximum discovered members of a pool that are out of service. Beyond that, the oldest drain is forgotten, or
+        /// else the oldest state.
+        pub const DISCOVERED_STATE_MAX_COUNT: usize = 256;
+    }
+
     "Backups" {
         /// Maximum backup schedules.
         pub const BACKUP_SCHEDULE_MAX_COUNT: usize = 8;

@@ -29,5 +29,7 @@ pub const HEALTH: u32 = IDENTITIES;
 pub const MIGRATION: u32 = IDENTITIES;
 /// The first format with cache overrides, regions from files and URLs, and records in DNS zones.
 pub const EDGE: u32 = IDENTITIES;
+/// The first format with discovery sources, and with states for discovered members.
+pub const DISCOVERY: u32 = IDENTITIES;
 /// The first format with backup schedules.
 pub const BACKUP_SCHEDULES: u32 = IDENTITIES;

@@ -200,6 +200,11 @@ impl Config {
                             errors,
                         );
                     }
+                    AnyDraft::DiscoverySource(_) => {
+                        let max = crate::base::limits::DISCOVERY_SOURCE_MAX_COUNT;
+                        let count = self.discovery_sources.len();
+                        super::routing::check_count(edit.kind, count, max, errors);
+                    }
                     AnyDraft::Team(draft) => self.check_team(draft, errors),
                     AnyDraft::BgpPeer(draft) => self.check_bgp_peer(draft, errors),
                     AnyDraft::DnsZone(draft) => self.check_dns_zone(draft, errors),

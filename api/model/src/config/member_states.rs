@@ -7,8 +7,8 @@ use super::{AnyDraft, Config};
 use crate::base::kind::Kind;
 use crate::base::resource::ResourceRef;
 use crate::config::rejection::Rejection;
+use crate::spec::pool::PoolSpec;
 use crate::spec::pool::member_states::{MemberState, MemberStates};
-use crate::spec::pool::{AdminState, PoolSpec};
 
 impl AnyDraft {
     /// Leaves what is declared: the members of a pool keep the state that operators gave them, and a certificate the
@@ -48,12 +48,9 @@ impl Config {
         let Some(mut draft) = self.pools.get(pool).map(|pool| pool.to_draft()) else {
             return missing(pool.to_owned());
         };
-        let Some(found) = draft.spec.member_mut(member) else {
+        if draft.spec.set_member_state(member, state).is_none() {
             return missing(format!("{pool}/members/{member}"));
-        };
-        let drains = state.admin_state == AdminState::Draining;
-        found.admin_state = state.admin_state;
-        found.drain_until_ms = state.drain_until_ms.filter(|_| drains);
+        }
         self.pools.put(draft, stamp);
         Ok(())
     }
@@ -61,10 +58,7 @@ impl Config {
     /// Shows a member in a state that is not in the log. The pool keeps its revision.
     pub(crate) fn overlay_member(&mut self, pool: &str, member: &str, state: MemberState) {
         self.pools.rewrite(pool, |pool| {
-            if let Some(member) = pool.member_mut(member) {
-                member.admin_state = state.admin_state;
-                member.drain_until_ms = state.drain_until_ms;
-            }
+            pool.set_member_state(member, state);
         });
     }
 

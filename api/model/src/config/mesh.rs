@@ -174,6 +174,7 @@ fn unsupported_in_pool(pool: &PoolSpec) -> Option<String> {
     let settings = [
         ("members", !pool.members.is_empty()),
         ("dns_members", !pool.dns_members.is_empty()),
+        ("services", !pool.services.is_empty()),
         ("tls", pool.tls.is_some()),
         ("send_proxy_protocol", pool.send_proxy_protocol.is_some()),
         ("source_addresses", !pool.source_addresses.is_empty()),

@@ -340,7 +340,10 @@ fn pools_of(spec: &VirtualServerSpec) -> impl Iterator<Item = (String, &String)>
 
 /// Modes `nat` and `dr` cannot change a packet's address family.
 fn family_fault(server: &VirtualServerSpec, pool: &PoolSpec) -> Option<Fault> {
-    if server.mode == Mode::Tunnel || (pool.members.is_empty() && pool.dns_members.is_empty()) {
+    if server.mode == Mode::Tunnel
+        || !pool.services.is_empty()
+        || (pool.members.is_empty() && pool.dns_members.is_empty())
+    {
         return None;
     }
     let has_member = |is_ipv4: bool| {
@@ -386,6 +389,9 @@ fn port_fault(server: &VirtualServerSpec, pool: &PoolSpec) -> Option<Fault> {
     };
     if let Some(member) = pool.members.iter().find(|member| member.port != port) {
         return Some(("members", why(&member.name())));
+    }
+    if let Some(service) = pool.services.iter().find(|it| it.port != Some(port)) {
+        return Some(("services", why(&service.service)));
     }
     let dns = pool.dns_members.iter().find(|dns| dns.port != Some(port))?;
     Some(("dns_members", why(&dns.host)))

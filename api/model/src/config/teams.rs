@@ -92,7 +92,6 @@ impl VirtualServerSpec {
 impl PoolSpec {
     /// How much it counts toward a team's `member_max_count`.
     pub fn quota_member_count(&self) -> u64 {
-        let resolved: u64 = self.dns_members.iter().map(|it| u64::from(it.address_max_count)).sum();
-        self.members.len() as u64 + resolved
+        self.member_max_count() as u64
     }
 }

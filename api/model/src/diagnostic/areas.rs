@@ -3,8 +3,8 @@
 use super::phrase::Phrase;
 use super::{
     AdaptiveProblem, AuditProblem, BackupProblem, CacheProblem, CertificateFault,
-    CertificateProblem, CheckFailure, ClusterProblem, Code, Declared, Diagnostic, HaFault,
-    HaProblem, Hindrance, IdentityProblem, IssuanceProblem, MemberProblem, MeshProblem,
+    CertificateProblem, CheckFailure, ClusterProblem, Code, Declared, Diagnostic, DiscoveryProblem,
+    HaFault, HaProblem, Hindrance, IdentityProblem, IssuanceProblem, MemberProblem, MeshProblem,
     NotifierProblem, PacketProblem, RolloutProblem, RoutingProblem, ServingProblem, Shortage,
     SiteProblem, TransitionReason,
 };
@@ -55,6 +55,7 @@ pub const AREAS: &[Area] = &[
     Area { title: "Cluster and nodes", codes: &[Codes::of::<ClusterProblem>()] },
     Area { title: "Audit trail", codes: &[Codes::of::<AuditProblem>()] },
     Area { title: "Backups", codes: &[Codes::of::<BackupProblem>()] },
+    Area { title: "Service discovery", codes: &[Codes::of::<DiscoveryProblem>()] },
     Area { title: "Notifications", codes: &[Codes::of::<NotifierProblem>()] },
     Area {
         title: "Virtual servers and pools",

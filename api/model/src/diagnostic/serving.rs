@@ -289,6 +289,10 @@ diagnoses! {
         PoolUnresolved(Critical, "pool_unresolved") { pool: String }
         about Subject::new(Kind::Pool, pool);
         says "pool {pool} has no members: its host names resolve to no addresses";
+        /// The pool's members come from services that have no usable instances.
+        PoolUndiscovered(Critical, "pool_undiscovered") { pool: String }
+        about Subject::new(Kind::Pool, pool);
+        says "pool {pool} has no members: no usable instance of its services has been discovered";
         /// All enabled members of the pool are down.
         PoolDown(Critical, "pool_down") { pool: String }
         about Subject::new(Kind::Pool, pool);

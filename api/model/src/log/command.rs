@@ -2,7 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::log_format::{ACME, CONTROL_PLANE, EDGE, INCIDENT_ACTIONS, MEMBER_STATES_APART};
+use crate::base::log_format::{
+    ACME, CONTROL_PLANE, DISCOVERY, EDGE, INCIDENT_ACTIONS, MEMBER_STATES_APART,
+};
 use crate::base::resource::{ResourceRef, Sealed};
 use crate::log::acme::IssuanceStep;
 use crate::log::history::{Access, GroupMove, Refusal};
@@ -10,6 +12,7 @@ use crate::log::key_change::{KeyStep, NewKeys, Resealed};
 use crate::spec::incident::ActionChange;
 use crate::spec::node::NodeRole;
 use crate::spec::policy::Cidr;
+use crate::spec::pool::discovered::split_name;
 use crate::spec::pool::member_states::MemberState;
 use crate::spec::user::Role;
 
@@ -409,6 +412,7 @@ impl EditAction {
     fn since(&self) -> u32 {
         match self {
             Self::SetAction(_) => INCIDENT_ACTIONS,
+            Self::SetMember { member, .. } if split_name(member).is_some() => DISCOVERY,
             Self::SetMember { .. } => MEMBER_STATES_APART,
             Self::Delete | Self::Put { .. } => 0,
         }

@@ -159,7 +159,7 @@ fn change(
 fn pool_warnings(server: &VirtualServerSpec, pool: &PoolSpec) -> Vec<Message> {
     let (mode, pool_name) = (server.mode.as_str(), &server.pool);
     let mut messages = Vec::new();
-    let has_members = !(pool.members.is_empty() && pool.dns_members.is_empty());
+    let has_members = !pool.members.is_empty() || pool.has_discovery();
     if has_members && pool.monitors.is_empty() {
         messages.push(message!(
             "plan.no_monitor",

@@ -24,6 +24,7 @@ pub(super) fn changed_protocol(
             .iter()
             .map(MemberSpec::endpoint)
             .chain(pool.dns_members.iter().map(DnsMember::name))
+            .chain(pool.services.iter().map(|it| it.key()))
             .collect()
     };
     let message = message!(

@@ -28,7 +28,7 @@ pub(super) fn warnings(config: &Config, drafts: &[AnyDraft]) -> Vec<Warning> {
         let stored = config.pools.get(&server.pool).filter(|_| drafted.contains(name));
         let pool = pools.get(&*server.pool).copied().or(stored.map(|it| &it.spec))?;
         let without_id = pool.members.iter().filter(|it| it.quic_server_id.is_none());
-        let count = without_id.count() + pool.dns_members.len();
+        let count = without_id.count() + pool.dns_members.len() + pool.services.len();
         (count > 0).then(|| {
             let message = message!(
                 "plan.quic_server_id_missing",

@@ -159,6 +159,9 @@ pub struct NodeStatus {
     /// The status of global load balancing. Absent if it is not configured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gslb: Option<crate::report::routing::gslb::GslbStatus>,
+    /// What this node sees in each discovery source.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub discovery: Vec<crate::report::discovery::DiscoveryStatus>,
     /// What this node has found at the destination of each enabled backup schedule.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub backup_schedules: Vec<crate::report::backup_schedule::BackupScheduleStatus>,

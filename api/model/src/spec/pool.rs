@@ -8,7 +8,8 @@ use serde::{Deserialize, Deserializer};
 
 use crate::base::kind::Kind;
 use crate::base::limits::{
-    MEMBER_CONNECTION_LIMIT_MAX, MEMBER_WEIGHT_MAX, POOL_MEMBER_MAX_COUNT, POOL_MONITOR_MAX_COUNT,
+    DISCOVERED_STATE_MAX_COUNT, MEMBER_CONNECTION_LIMIT_MAX, MEMBER_WEIGHT_MAX,
+    POOL_MEMBER_MAX_COUNT, POOL_MONITOR_MAX_COUNT, POOL_SERVICE_MAX_COUNT,
     SOURCE_ADDRESS_MAX_COUNT, TIMEOUT_MAX_MS,
 };
 use crate::base::resource::{Reference, Spec};
@@ -23,6 +24,7 @@ mod algorithm;
 pub mod cgi;
 pub mod circuit_breaker;
 pub mod consistent_hash;
+pub mod discovered;
 pub mod dns;
 pub mod http2;
 pub mod member_down;
@@ -34,6 +36,7 @@ pub mod persistence_table;
 pub mod proxy_protocol;
 pub mod queue;
 pub mod retry;
+pub mod services;
 pub mod source;
 pub mod tls;
 mod unix_socket;
@@ -45,6 +48,7 @@ pub use algorithm::Algorithm;
 use cgi::{FastCgiSettings, UwsgiSettings};
 use circuit_breaker::CircuitBreaker;
 use consistent_hash::ConsistentHash;
+use discovered::DiscoveredState;
 use dns::{DNS_MEMBER_MAX_COUNT, DnsMember};
 use http2::{MemberProtocol, PoolHttp2};
 use member_down::OnMemberDown;
@@ -55,6 +59,7 @@ use persistence_table::PersistenceTableSettings;
 use proxy_protocol::{AnnouncedDatagrams, ProxyProtocolVersion};
 use queue::QueueSettings;
 use retry::RetryPolicy;
+use services::PoolService;
 use tls::PoolTls;
 use unix_socket::MemberDocument;
 
@@ -83,6 +88,13 @@ pub struct PoolSpec {
     /// Host names for DNS service discovery. Each resolved address becomes a member.
     #[field(omit_default, count = 0..=DNS_MEMBER_MAX_COUNT)]
     pub dns_members: Vec<DnsMember>,
+    /// Services in Consul, Docker or Podman. Each healthy instance becomes a member.
+    #[field(count = 0..=POOL_SERVICE_MAX_COUNT, since = DISCOVERY)]
+    pub services: Vec<PoolService>,
+    /// The members from `dns_members` and `services` that are out of service. Set by draining, disabling or enabling a
+    /// member. An update of the pool keeps the stored list.
+    #[field(count = 0..=DISCOVERED_STATE_MAX_COUNT, since = DISCOVERY)]
+    pub discovered_states: Vec<DiscoveredState>,
     /// Queue for requests that arrive while all members are at their `connection_limit`. If omitted, the default
     /// settings apply.
     pub queue: Option<QueueSettings>,
@@ -415,17 +427,20 @@ impl Spec for PoolSpec {
             }
         });
         self.validate_dns(errors);
+        self.validate_services(errors);
         self.validate_quic_server_ids(errors);
     }
 
     fn references(&self) -> Vec<Reference> {
-        self.monitor_references().chain(self.tls.iter().flat_map(PoolTls::references)).collect()
+        let tls = self.tls.iter().flat_map(PoolTls::references);
+        self.monitor_references().chain(tls).chain(self.source_references()).collect()
     }
 
     fn inherit(&mut self, previous: &Self) {
         if self.given_states.is_some() {
             self.complete_states(&previous.member_states());
         }
+        self.discovered_states.clone_from(&previous.discovered_states);
     }
 
     fn inherit_nothing(&mut self) {

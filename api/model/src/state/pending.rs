@@ -222,7 +222,7 @@ impl State {
 
     fn member_state(&self, pool: &str, pool_uid: &str, member: &str) -> Option<MemberState> {
         let pool = self.config.pools.get(pool).filter(|pool| pool.uid == pool_uid)?;
-        let member = pool.spec.members.iter().find(|it| it.name() == member)?;
+        let member = pool.spec.any_member(member)?;
         Some(MemberState { admin_state: member.admin_state, drain_until_ms: member.drain_until_ms })
     }
 }

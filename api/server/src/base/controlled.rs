@@ -3,6 +3,7 @@
 //! Invariant: operations on the whole configuration leave them alone, unless the caller selects them.
 
 use ballast_model::plan::{Plan, PlanAction, Warning};
+use ballast_model::spec::discovery_source;
 use ballast_model::{AnyDraft, Config, Edit, EditAction, Kind, Message, message};
 
 use crate::base::failure::{Answer, Failure};
@@ -16,11 +17,19 @@ fn owner(config: &Config, kind: Kind, name: &str) -> Option<String> {
 
 /// The warning for an edit of such a resource.
 pub(crate) fn overwritten(config: &Config, kind: Kind, name: &str) -> Option<Warning> {
-    let message = message!(
-        "warning.managed_by_controller",
-        "the controller {controller} manages it, and will overwrite this change; make the change in Kubernetes",
-        controller = owner(config, kind, name)?
-    );
+    let controller = owner(config, kind, name)?;
+    let message = match controller == discovery_source::CONTROLLER {
+        true => message!(
+            "warning.managed_by_labels",
+            "container labels created it, so its domains, virtual servers, acme and services are managed for you; other \
+             changes are kept, but not exported"
+        ),
+        false => message!(
+            "warning.managed_by_controller",
+            "the controller {controller} manages it, and will overwrite this change; make the change in Kubernetes",
+            controller
+        ),
+    };
     Some(Warning::about("managed_by_controller", kind, name, message))
 }
 

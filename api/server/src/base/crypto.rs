@@ -3,7 +3,7 @@
 use ballast_model::hex;
 
 /// A random identifier: 128 bits in hexadecimal.
-pub(crate) fn random_id() -> String {
+pub fn random_id() -> String {
     format!("{:032x}", rand::random::<u128>())
 }
 

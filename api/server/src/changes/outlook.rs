@@ -161,10 +161,11 @@ fn predict_status(now: &Config, next: &Config, status: &mut NodeStatus) {
         });
         let members: Vec<_> = members.collect();
         let before = outages.iter().find(|outage| outage.pool == pool.name);
-        let names_stay = now
-            .pools
-            .get(&pool.name)
-            .is_some_and(|before| is_alike && before.spec.dns_members == pool.spec.dns_members);
+        let names_stay = now.pools.get(&pool.name).is_some_and(|before| {
+            is_alike
+                && before.spec.dns_members == pool.spec.dns_members
+                && before.spec.services == pool.spec.services
+        });
         let before = before.map(|outage| outage.cause).filter(|_| names_stay);
         expect_outage(status, pool, &members, before);
         status.members.extend(members);
@@ -178,7 +179,7 @@ fn predict_status(now: &Config, next: &Config, status: &mut NodeStatus) {
         .extend(seen.iter().filter(|member| !replaced.contains(member.pool.as_str())).cloned());
 }
 
-/// Records an outage if the pool would have no member for new clients. DNS members cannot be resolved in advance, so a
+/// Records an outage if the pool would have no member for new clients. Discovered members are not known in advance, so a
 /// pool that has enabled ones gets `before`: its current outage cause, if those members are unchanged.
 fn expect_outage(
     status: &mut NodeStatus,
@@ -193,7 +194,9 @@ fn expect_outage(
         return;
     }
     let by_name = &spec.dns_members;
-    let cause = if by_name.iter().any(|dns| dns.admin_state == AdminState::Enabled) {
+    let cause = if !spec.services.is_empty()
+        || by_name.iter().any(|dns| dns.admin_state == AdminState::Enabled)
+    {
         before
     } else if is_any_enabled {
         Some(OutageCause::AllDown)

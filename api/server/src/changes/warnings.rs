@@ -95,7 +95,8 @@ pub(crate) fn of_write(
                 let members = pool.spec.members.iter().map(|it| (it.admin_state, it.weight));
                 let hosts = pool.spec.dns_members.iter().map(|it| (it.admin_state, it.weight));
                 let enabled = ballast_model::AdminState::Enabled;
-                members.chain(hosts).any(|(state, weight)| state == enabled && weight > 0)
+                !pool.spec.services.is_empty()
+                    || members.chain(hosts).any(|(state, weight)| state == enabled && weight > 0)
             })
         };
         if has_enabled(before) && !has_enabled(after) {

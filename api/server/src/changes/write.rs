@@ -385,6 +385,7 @@ fn holds_plain_secret(edit: &Edit) -> bool {
             draft.spec.hmac.as_ref().is_some_and(|hmac| hmac.secret.is_some())
         }
         AnyDraft::BackupSchedule(draft) => draft.spec.has_plaintext(),
+        AnyDraft::DiscoverySource(draft) => draft.spec.acl_token.is_some(),
         AnyDraft::Notifier(draft) => draft.spec.has_plaintext(),
         AnyDraft::Policy(draft) => !draft.spec.secrets.is_empty(),
         AnyDraft::Region(draft) => draft.spec.sources.iter().any(RegionSource::has_plain_query),

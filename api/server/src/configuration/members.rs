@@ -16,7 +16,7 @@ use crate::changes::contention::{self, Retries};
 use crate::configuration::resources::{self, merge};
 use crate::context::call::{self, Call};
 
-mod dns;
+mod discovered;
 pub(super) mod guard;
 pub(crate) mod parameters;
 mod wait;
@@ -31,8 +31,10 @@ const DRAIN_MAX_S: u64 = 24 * 60 * 60;
 pub(crate) async fn set_state(mut call: Call, admin_state: AdminState) -> Answer {
     let wait = Wait::take(&mut call, admin_state)?;
     select_by_address(&mut call);
+    if !discovered::select(&mut call).await? {
+        discovered::refuse(&call, None).await?;
+    }
     let call = &call;
-    dns::refuse(call, None).await?;
     let drain_until_ms = match admin_state {
         AdminState::Draining => drain_until_ms(call.json_or_default()?)?,
         AdminState::Disabled | AdminState::Enabled | AdminState::ForcedOffline => None,
@@ -127,7 +129,7 @@ pub(crate) async fn put(call: &Call) -> Answer {
     check_name(&member, name)?;
     if member.admin_state != AdminState::Enabled {
         // Adding a second member at the address would not take the server out of service.
-        dns::refuse(call, Some(member.socket_address())).await?;
+        discovered::refuse(call, Some(member.socket_address())).await?;
     }
     change_member(call, member.admin_state == AdminState::Draining, |pool| {
         let mut member = member.clone();
@@ -147,7 +149,7 @@ pub(crate) async fn put(call: &Call) -> Answer {
 
 pub(crate) async fn patch(call: &Call) -> Answer {
     let patch = call.json_value()?;
-    dns::refuse(call, None).await?;
+    discovered::refuse(call, None).await?;
     let name = &member_name(call);
     let state = patch.get("admin_state").and_then(|state| state.as_str());
     change_member(call, state == Some(AdminState::Draining.as_str()), |pool| {
@@ -170,7 +172,7 @@ pub(crate) async fn patch(call: &Call) -> Answer {
 }
 
 pub(crate) async fn delete(call: &Call) -> Answer {
-    dns::refuse(call, None).await?;
+    discovered::refuse(call, None).await?;
     change_member(call, false, |pool| {
         member_mut(call, pool)?;
         let name = member_name(call);

@@ -204,7 +204,7 @@ fn pins(scope: &Scope, state: &State, draft: &AnyDraft) -> bool {
             draft.spec.acme.is_none() && draft.spec.private_key_pem.is_none()
         }
         // Secrets that are left out keep their stored values.
-        AnyDraft::BackupSchedule(_) | AnyDraft::Notifier(_) => true,
+        AnyDraft::BackupSchedule(_) | AnyDraft::DiscoverySource(_) | AnyDraft::Notifier(_) => true,
         AnyDraft::Policy(draft) => !draft.spec.secret_names().is_empty(),
         AnyDraft::Pool(draft) => {
             draft.spec.algorithm == Algorithm::Adaptive

@@ -15,9 +15,10 @@ use super::teams;
 use super::warnings::{limit_cut_off, limit_outage, limit_site_outage};
 
 /// Parameters of problems that hold the names of resources.
-const NAMING: [(&str, Kind); 17] = [
+const NAMING: [(&str, Kind); 18] = [
     ("caller", Kind::MeshService),
     ("certificate", Kind::Certificate),
+    ("discovery_source", Kind::DiscoverySource),
     ("group", Kind::TrafficGroup),
     ("groups", Kind::TrafficGroup),
     ("mesh", Kind::Mesh),

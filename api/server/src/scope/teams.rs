@@ -195,7 +195,10 @@ fn check_members(own: &[&Team], was: Option<&PoolSpec>, is: &PoolSpec, errors: &
         is.members.iter().position(|it| !is_granted(it) && !known.contains(&it.endpoint()));
     let name =
         is.dns_members.iter().position(|it| was.is_none_or(|was| !was.dns_members.contains(it)));
+    let service =
+        is.services.iter().position(|it| was.is_none_or(|was| !was.services.contains(it)));
     let pointers = [
+        service.map(|i| format!("/spec/services/{i}")),
         member.map(|i| format!("/spec/members/{i}")),
         name.map(|i| format!("/spec/dns_members/{i}")),
     ];

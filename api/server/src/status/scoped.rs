@@ -63,6 +63,7 @@ pub(crate) fn limit_node(call: &Call, config: &Config, status: &mut NodeStatus) 
         bgp: _,
         defenses: _,
         gslb: _,
+        discovery: _,
         backup_schedules: _,
         notifiers: _,
         scripts: _,

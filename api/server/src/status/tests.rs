@@ -46,6 +46,7 @@ pub(super) fn report(name: &str, id: u64) -> NodeReport {
         pools: Vec::new(),
         unavailable_roots: Vec::new(),
         backup_schedules: Vec::new(),
+        discovery: Vec::new(),
         notifiers: Vec::new(),
         scripts: Vec::new(),
         waf_rule_sets: Vec::new(),

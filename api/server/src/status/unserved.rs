@@ -156,6 +156,9 @@ fn shortage(config: &Config, status: &NodeStatus, pool: &str, cause: OutageCause
     match cause {
         _ if config.mesh_service_of(&pool).is_some() => Shortage::PoolWithoutWorkload { pool },
         OutageCause::NoMembers => match declared {
+            Some(declared) if !declared.spec.services.is_empty() => {
+                Shortage::PoolUndiscovered { pool }
+            }
             Some(declared) if !declared.spec.dns_members.is_empty() => {
                 Shortage::PoolUnresolved { pool }
             }

@@ -137,6 +137,7 @@ impl NodeView for FakeView {
             pools: Vec::new(),
             unavailable_roots: Vec::new(),
             backup_schedules: Vec::new(),
+            discovery: Vec::new(),
             notifiers: Vec::new(),
             scripts: Vec::new(),
             waf_rule_sets: Vec::new(),

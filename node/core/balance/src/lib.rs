@@ -46,7 +46,8 @@ pub use member::{
     MemberState, MemberTraffic, Slot,
 };
 pub use observed::{
-    Advice, AdviceMap, Observed, PoolAdvice, PoolResolved, ResolvedMap, ResolvedMember,
+    Advice, AdviceMap, DiscoveredMap, DiscoveredMember, Observed, PoolAdvice, PoolDiscovered,
+    PoolResolved, ResolvedMap, ResolvedMember,
 };
 pub use persistence::client::{ClientHasher, ClientKey, Known};
 pub use persistence::table::{PersistenceTable, TableRecord, Version};

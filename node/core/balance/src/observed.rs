@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use ballast_model::limits::MEMBER_WEIGHT_MAX;
-use ballast_model::{AdminState, DnsMember, MemberSpec, PoolSpec};
+use ballast_model::{AdminState, DnsMember, MemberSpec, PoolService, PoolSpec};
 
 /// Everything that is seen, of all pools.
 #[derive(Clone, Debug, Default)]
@@ -17,6 +17,40 @@ pub struct Observed {
     pub advice: AdviceMap,
     /// Who members are that are named by host name.
     pub resolved: ResolvedMap,
+    /// The instances of the pools' services.
+    pub discovered: DiscoveredMap,
+}
+
+/// The instances of the pools' services, by pool.
+pub type DiscoveredMap = Arc<BTreeMap<String, Arc<PoolDiscovered>>>;
+
+/// The instances of a pool's services, by [`PoolService::key`]. A service is missing until its source has been queried.
+pub type PoolDiscovered = BTreeMap<String, Vec<DiscoveredMember>>;
+
+/// An instance of a service.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DiscoveredMember {
+    /// Identifies it in the pool, whatever its address is.
+    pub instance: String,
+    /// Where it listens.
+    pub address: SocketAddr,
+    /// Its weight in the source.
+    pub weight: u16,
+    /// Whether it has left the service, and gets no new sessions.
+    pub is_leaving: bool,
+}
+
+impl DiscoveredMember {
+    fn declared_by(&self, service: &PoolService) -> MemberSpec {
+        let weight = self.weight.saturating_mul(service.weight).min(MEMBER_WEIGHT_MAX);
+        MemberSpec {
+            name: Some(format!("{}@{}", self.instance, self.address)),
+            weight: if self.is_leaving { 0 } else { weight },
+            connection_limit: service.connection_limit,
+            admin_state: if self.is_leaving { AdminState::Draining } else { AdminState::Enabled },
+            ..MemberSpec::new(self.address)
+        }
+    }
 }
 
 /// Who members are that are named by host name, by pool.
@@ -137,6 +171,7 @@ impl fmt::Display for Advice {
 pub(crate) struct PoolObserved {
     advice: Option<Arc<PoolAdvice>>,
     resolved: Option<Arc<PoolResolved>>,
+    discovered: Option<Arc<PoolDiscovered>>,
 }
 
 impl Observed {
@@ -144,6 +179,7 @@ impl Observed {
         PoolObserved {
             advice: self.advice.get(pool).cloned(),
             resolved: self.resolved.get(pool).cloned(),
+            discovered: self.discovered.get(pool).cloned(),
         }
     }
 }
@@ -152,9 +188,10 @@ impl PoolObserved {
     pub(crate) fn is_same(&self, other: &Self) -> bool {
         is_same(self.advice.as_ref(), other.advice.as_ref())
             && is_same(self.resolved.as_ref(), other.resolved.as_ref())
+            && is_same(self.discovered.as_ref(), other.discovered.as_ref())
     }
 
-    /// The members of a pool: those declared, and what its host names stand for. Where the pool does not say how
+    /// The members of a pool: those declared, and what its host names and services stand for. Where the pool does not say how
     /// priorities count, all have the same but for the backups that SRV records name.
     pub(crate) fn members(&self, spec: &PoolSpec) -> Vec<MemberSpec> {
         let mut members = spec.members.clone();
@@ -162,10 +199,18 @@ impl PoolObserved {
         if goes_by_records {
             members.iter_mut().for_each(|member| member.priority = u32::MAX);
         }
-        let Some(resolved) = &self.resolved else { return members };
         let mut names = BTreeSet::new();
+        for service in &spec.services {
+            let found = self.discovered.as_ref().and_then(|it| it.get(&service.key()));
+            let new = found.into_iter().flatten().map(|member| MemberSpec {
+                priority: if goes_by_records { u32::MAX } else { service.priority },
+                ..member.declared_by(service)
+            });
+            members.extend(new.filter(|member| names.insert(member.name.clone())));
+        }
         for dns in &spec.dns_members {
-            let Some(found) = resolved.get(&(dns.host.clone(), dns.port)) else { continue };
+            let found = self.resolved.as_ref().and_then(|it| it.get(&(dns.host.clone(), dns.port)));
+            let Some(found) = found else { continue };
             let present = found.iter().filter(|member| !member.leaving);
             let highest = present.map(|member| member.priority).max().unwrap_or(0);
             let new = found.iter().map(|member| {
@@ -179,16 +224,27 @@ impl PoolObserved {
             // SRV records may name what another entry of the same host does.
             members.extend(new.filter(|member| names.insert(member.name.clone())));
         }
+        for member in &mut members[spec.members.len()..] {
+            let own = spec.discovered_state(&member.name());
+            if own.admin_state != AdminState::Enabled
+                && member.admin_state != AdminState::ForcedOffline
+            {
+                (member.admin_state, member.drain_until_ms) = (own.admin_state, own.drain_until_ms);
+            }
+        }
         members
     }
 
-    /// Whether one of its host names has not been asked for yet.
+    /// Whether one of its host names or services has not been asked for yet.
     pub(crate) fn is_resolving(&self, spec: &PoolSpec) -> bool {
         let is_known = |dns: &DnsMember| {
             let resolved = self.resolved.as_ref();
             resolved.is_some_and(|names| names.contains_key(&(dns.host.clone(), dns.port)))
         };
-        !spec.dns_members.iter().all(is_known)
+        let is_listed = |service: &PoolService| {
+            self.discovered.as_ref().is_some_and(|it| it.contains_key(&service.key()))
+        };
+        !spec.dns_members.iter().all(is_known) || !spec.services.iter().all(is_listed)
     }
 
     pub(crate) fn advice(&self, name: &str, address: SocketAddr) -> Option<Advice> {

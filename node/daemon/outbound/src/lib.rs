@@ -387,7 +387,11 @@ where
     Ok((sender.send_request(request).await?, connection))
 }
 
-async fn read(body: Incoming, max_bytes: usize) -> Result<Bytes, HttpError> {
+/// Reads a whole body.
+///
+/// # Errors
+/// It is longer than `max_bytes`, or truncated.
+pub async fn read(body: Incoming, max_bytes: usize) -> Result<Bytes, HttpError> {
     let body = Limited::new(body, max_bytes).collect().await;
     let body = body.map_err(|error| match error.is::<LengthLimitError>() {
         true => HttpError::TooLong(max_bytes),

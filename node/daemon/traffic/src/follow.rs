@@ -27,6 +27,7 @@ impl Traffic {
     pub async fn carry_out(&self, snapshot: &Arc<Snapshot>, pools: &mut watch::Receiver<PoolMap>) {
         let declared_regions = Arc::new(snapshot.state.config.regions.clone());
         let snapshot = &self.mesh.resolve(self.geoip.resolve(snapshot).await);
+        self.discovery.apply(snapshot);
         self.plane.apply(Arc::clone(snapshot));
         let mut applied = self.plane.applied();
         // An error means that the plane has ended.
@@ -96,6 +97,8 @@ impl Traffic {
 pub async fn observe(traffic: Arc<Traffic>, stop: CancellationToken) {
     let mut advice = traffic.prober.advice();
     let mut resolved = traffic.names.resolved();
+    let mut discovered = traffic.discovery.members();
+    discovered.mark_changed();
     let mut rounds = tokio::time::interval(OBSERVE_INTERVAL);
     rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -104,10 +107,12 @@ pub async fn observe(traffic: Arc<Traffic>, stop: CancellationToken) {
             () = stop.cancelled() => return,
             changed = advice.changed() => if changed.is_err() { return },
             changed = resolved.changed() => if changed.is_err() { return },
+            changed = discovered.changed() => if changed.is_err() { return },
         }
         let observed = Observed {
             advice: Arc::clone(&advice.borrow_and_update()),
             resolved: Arc::clone(&resolved.borrow_and_update()),
+            discovered: Arc::clone(&discovered.borrow_and_update()),
         };
         traffic.plane.observe(observed);
         rounds.tick().await;

@@ -74,6 +74,8 @@ pub struct Traffic {
     pub prober: Prober,
     /// Finds out who members are that are named by host name.
     pub names: Names,
+    /// Watches the discovery sources.
+    pub discovery: Arc<ballastd_discovery::Watcher>,
     /// Tells the other traffic nodes of clients and rate limits, and hears of theirs.
     pub sharing: Share,
     /// What is written down and counted of requests.
@@ -153,6 +155,11 @@ impl Traffic {
             inheritance,
         )
         .context("cannot start the data plane threads")?;
+        let discovery =
+            Arc::new(ballastd_discovery::Watcher::start(keys.clone(), &config.state_dir));
+        // The first configuration is then compiled with the members that the previous process has stored.
+        let discovered = Arc::clone(&discovery.members().borrow());
+        plane.observe(ballast_balance::Observed { discovered, ..Default::default() });
         let defenses = security::KernelDefenses(Arc::clone(&filters.security), plane.applied());
         let (kernel, flows) = kernel::start(&config.kernel, identity, is_successor, defenses);
         let environment = Environment::new(unseal(keys.clone()), config.monitors.programs());
@@ -165,6 +172,7 @@ impl Traffic {
             flows,
             prober,
             names: Names::start(&Handle::current()),
+            discovery,
             records,
             filters,
             any_address: any_address(config),
@@ -187,6 +195,7 @@ impl Traffic {
     pub async fn shutdown(&self, has_successor: bool) {
         self.kernel.shutdown(has_successor).await;
         self.names.shutdown().await;
+        self.discovery.stop();
         self.prober.shutdown().await;
         self.plane.shutdown().await;
         let access_log = self.records.access_log.clone();

@@ -20,6 +20,9 @@ impl Traffic {
         if !*self.names.first_round_done().borrow() {
             return Err("member host names are being resolved".to_owned());
         }
+        if !self.discovery.has_queried_all() {
+            return Err("the discovery sources are being queried".to_owned());
+        }
         let providers = self.plane.providers();
         let lacking = providers.borrow().values().find(|slot| slot.lacks_keys()).cloned();
         if let Some(slot) = lacking.filter(|_| self.started.elapsed() < JWT_KEYS_LIMIT) {

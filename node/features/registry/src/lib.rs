@@ -11,6 +11,7 @@ use ballastd_backups::Backups;
 use ballastd_cache::Cache;
 use ballastd_config::NodeConfig;
 use ballastd_controllers::Controllers;
+use ballastd_discovery::Discovery;
 use ballastd_mesh::{ServiceMesh, TrafficNode};
 use ballastd_notify::Notify;
 use ballastd_regions::Regions;
@@ -45,6 +46,7 @@ pub fn features(
             config.map(|it| &*it.state_dir),
         )),
         Box::new(Controllers::default()),
+        Box::new(Discovery { watcher: traffic.map(|it| Arc::clone(&it.discovery)) }),
         Box::new(Regions::new(
             config.map(|it| it.filters.directories()).unwrap_or_default(),
             traffic.is_some_and(|it| {

@@ -29,6 +29,7 @@ const KINDS: &[(&str, &str)] = &[
     ("GlobalName", "Global name"),
     ("Mesh", "Mesh"),
     ("MeshService", "Mesh service"),
+    ("DiscoverySource", "Discovery source"),
     ("Notifier", "Notifier"),
     ("BackupSchedule", "Backup schedule"),
     ("Node", "Node"),

@@ -85,6 +85,7 @@ fn members(spec: &PoolSpec, observed: &Observed) -> Table {
     for dns in &spec.dns_members {
         resolved(dns, observed, &mut table);
     }
+    discovered(spec, observed, &mut table);
     table
 }
 
@@ -144,17 +145,7 @@ fn resolved(dns: &DnsMember, observed: &Observed, table: &mut Table) {
             })
         };
         for seen in node.members.iter().filter(is_of_it) {
-            let (health, tone) = member_word(seen);
-            table.row(vec![
-                seen.member.as_str().into(),
-                seen.address.as_str().into(),
-                "".into(),
-                seen.admin_state.as_str().into(),
-                node.node.as_str().into(),
-                Field::toned(health, tone),
-                seen.in_flight.into(),
-                seen.reason.as_str().into(),
-            ]);
+            table.row(undeclared(&node.node, seen));
         }
     }
     if table.len() == before {
@@ -162,4 +153,42 @@ fn resolved(dns: &DnsMember, observed: &Observed, table: &mut Table) {
         row.extend((0..4).map(|_| Field::from("")));
         table.row(row);
     }
+}
+
+/// A row for each instance of a service on each node, and one for each member that is out of service and has disappeared.
+fn discovered(spec: &PoolSpec, observed: &Observed, table: &mut Table) {
+    let all =
+        || observed.nodes.iter().flat_map(|node| node.members.iter().map(move |it| (node, it)));
+    for (node, seen) in all().filter(|(_, it)| spec.identity_of(&it.member) != it.member) {
+        table.row(undeclared(&node.node, seen));
+    }
+    for absent in spec.discovered_states.iter().filter(|state| {
+        all().all(|(_, it)| spec.identity_of(&it.member) != spec.identity_of(&state.member))
+    }) {
+        let row = [
+            &absent.member,
+            "",
+            "",
+            absent.admin_state.as_str(),
+            "",
+            "",
+            "",
+            "not discovered at present",
+        ];
+        table.row(row.into_iter().map(Field::from).collect());
+    }
+}
+
+fn undeclared(node: &str, seen: &MemberStatus) -> Vec<Field> {
+    let (health, tone) = member_word(seen);
+    vec![
+        seen.member.as_str().into(),
+        seen.address.as_str().into(),
+        "".into(),
+        seen.admin_state.as_str().into(),
+        node.into(),
+        Field::toned(health, tone),
+        seen.in_flight.into(),
+        seen.reason.as_str().into(),
+    ]
 }

@@ -44,6 +44,12 @@ macro_rules! for_each_kind {
                 since: OPERATIONS,
                 declared: [40, "Credential sets. Omitted when empty, for compatibility with older clients."],
             }
+            /// A Consul catalog, or a Docker or Podman engine, that pools take members from.
+            DiscoverySource(discovery_source::DiscoverySourceSpec) {
+                names: [discovery_sources, "discovery-source", "discovery-sources"],
+                since: DISCOVERY,
+                declared: [15, "Discovery sources. Omitted when empty, for compatibility with older clients."],
+            }
             /// A DNS zone for global names.
             DnsZone(dns_zone::DnsZoneSpec) {
                 names: [dns_zones, "dns-zone", "dns-zones"],

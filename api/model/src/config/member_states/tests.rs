@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 use super::*;
 use crate::config::AnyDraft;
 use crate::config::edits::Edit;
+use crate::spec::pool::AdminState;
 use crate::spec::pool::member_states::GivenStates;
 
 fn any_state() -> impl Strategy<Value = MemberState> {

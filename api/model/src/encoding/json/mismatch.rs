@@ -104,6 +104,7 @@ pub(super) fn explain(error: &str, pointer: &str) -> (&'static str, Message) {
 /// Whether the value at `pointer` is write-only, so that errors must not quote it.
 fn is_secret(pointer: &str) -> bool {
     let words = [
+        "acl_token",
         "hmac_key",
         "htpasswd",
         "passphrase",

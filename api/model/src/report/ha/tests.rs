@@ -100,6 +100,7 @@ fn status(node: &str, parts: &[(&str, GroupState)]) -> NodeStatus {
         pools: Vec::new(),
         unavailable_roots: Vec::new(),
         backup_schedules: Vec::new(),
+        discovery: Vec::new(),
         notifiers: Vec::new(),
         scripts: Vec::new(),
         waf_rule_sets: Vec::new(),

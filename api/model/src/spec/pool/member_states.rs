@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::discovered::DiscoveredState;
 use super::{AdminState, PoolSpec};
 use crate::base::settings::Settings;
 
@@ -40,12 +41,14 @@ pub struct MemberStates {
     members: BTreeMap<String, MemberState>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     dns_members: BTreeMap<String, MemberState>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    discovered: Vec<DiscoveredState>,
 }
 
 impl MemberStates {
     /// Whether all members are enabled.
     pub fn is_empty(&self) -> bool {
-        self.members.is_empty() && self.dns_members.is_empty()
+        self.members.is_empty() && self.dns_members.is_empty() && self.discovered.is_empty()
     }
 }
 
@@ -98,7 +101,11 @@ impl PoolSpec {
             let state = MemberState::unless_enabled(dns.admin_state, dns.drain_until_ms)?;
             Some((dns.name(), state))
         });
-        MemberStates { members: members.collect(), dns_members: dns_members.collect() }
+        MemberStates {
+            members: members.collect(),
+            dns_members: dns_members.collect(),
+            discovered: self.discovered_states.clone(),
+        }
     }
 
     /// Sets the states that the declaration does not give.
@@ -153,6 +160,7 @@ impl PoolSpec {
     }
 
     fn set_states(&mut self, given: &GivenStates, states: &MemberStates) {
+        self.discovered_states.clone_from(&states.discovered);
         // Nearly always nobody has set any, and names need not be made.
         let is_any_set = !states.members.is_empty();
         for (place, member) in self.members.iter_mut().enumerate() {

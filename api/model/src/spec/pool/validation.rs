@@ -19,10 +19,11 @@ impl PoolSpec {
         addresses.windows(2).any(|pair| pair[0] == pair[1])
     }
 
-    /// The maximum number of members that can accept new sessions: the static ones plus those that DNS may add.
+    /// The maximum number of members that can accept new sessions: the static ones plus those that discovery may add.
     pub fn member_max_count(&self) -> usize {
         let of_name = |dns: &DnsMember| dns.address_max_count as usize;
-        self.members.len() + self.dns_members.iter().map(of_name).sum::<usize>()
+        let instances = self.services.iter().map(|it| it.instance_max_count as usize);
+        self.members.len() + self.dns_members.iter().map(of_name).chain(instances).sum::<usize>()
     }
 
     /// Validates the members that are discovered through DNS.

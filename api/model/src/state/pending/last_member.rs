@@ -44,6 +44,7 @@ impl State {
             let merged = in_service(&pool.spec, positions.iter().map(|at| &changes[*at]));
             let mut resolved = pool.spec.dns_members.iter();
             let is_served = merged.iter().any(|member| !is_down(down, name, member))
+                || !pool.spec.services.is_empty()
                 || resolved.any(|it| it.admin_state == AdminState::Enabled && it.weight > 0);
             let has_lost_kept = changes[newest].kept.iter().any(|it| !merged.contains(it));
             if is_served || !has_lost_kept {

@@ -90,6 +90,7 @@ pub(super) fn without_default_freeze(mut resource: Value) -> Value {
 fn strip_member_states(declaration: &mut Value) {
     let pools = declaration.get_mut("pools").and_then(Value::as_array_mut);
     for pool in pools.into_iter().flatten() {
+        pool["spec"].as_object_mut().and_then(|it| it.remove("discovered_states"));
         for list in ["members", "dns_members"] {
             let members = pool.pointer_mut(&format!("/spec/{list}")).and_then(Value::as_array_mut);
             for member in members.into_iter().flatten().filter_map(Value::as_object_mut) {

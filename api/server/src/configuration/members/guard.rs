@@ -9,6 +9,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
 
 use ballast_model::limits::POOL_MEMBER_MAX_COUNT;
+use ballast_model::spec::pool::discovered::split_name;
 use ballast_model::status::{Health, MemberStatus, NodeReport};
 use ballast_model::{
     Action, AdminState, Config, Kind, MemberSpec, NodeRole, PoolSpec, Reference, Resource, Spec,
@@ -168,17 +169,23 @@ pub(super) fn takes_clients(member: &MemberSpec) -> bool {
 /// How many healthy members remain without `member`, on a node that has `seen` them. None if taking it out changes
 /// nothing for new clients there.
 fn remaining_count(pool: &PoolSpec, member: &str, seen: &[MemberStatus]) -> Option<usize> {
-    pool.member(member).filter(|member| takes_clients(member))?;
+    pool.any_member(member).filter(|member| takes_clients(member))?;
     let named = by_name(seen);
     let is_healthy = |seen: &MemberStatus| {
         seen.admin_state == AdminState::Enabled
             && matches!(seen.health, Health::Up | Health::Unmonitored)
     };
     let others = || pool.members.iter().filter(|it| takes_clients(it) && it.name() != member);
-    let resolved = || seen.iter().filter(|seen| is_resolved_and_enabled(pool, seen));
+    let resolved =
+        || seen.iter().filter(|seen| seen.member != member && is_resolved_and_enabled(pool, seen));
     // The last enabled member gets clients even when it is down, if the pool ignores health.
     let may_ignore_health = pool.fail_open || pool.panic_threshold_percent.is_some();
     let is_last_resort = may_ignore_health && others().count() + resolved().count() == 0;
+    // A discovered member that has left, or that this node does not see, gets no new clients here anyway.
+    let is_in_use = named.get(member).is_some_and(|it| it.admin_state == AdminState::Enabled);
+    if pool.member(member).is_none() && !is_in_use {
+        return None;
+    }
     let may_be_up =
         named.get(member).map_or(pool.monitors.is_empty(), |own| own.health != Health::Down);
     if !may_be_up && !is_last_resort {
@@ -190,13 +197,15 @@ fn remaining_count(pool: &PoolSpec, member: &str, seen: &[MemberStatus]) -> Opti
     Some(declared.count() + resolved().filter(|seen| is_healthy(seen)).count())
 }
 
-/// Whether the member comes from a host name that the configuration gives new clients.
+/// Whether the member is a discovered one that the configuration gives new clients.
 fn is_resolved_and_enabled(pool: &PoolSpec, seen: &MemberStatus) -> bool {
-    pool.dns_members.iter().any(|dns| {
-        dns.admin_state == AdminState::Enabled
-            && dns.weight > 0
-            && seen.address.parse().is_ok_and(|address| dns.member_name(address) == seen.member)
-    })
+    let Some((origin, _)) = split_name(&seen.member) else { return false };
+    let mut hosts = pool.dns_members.iter().filter(|it| it.host == origin).peekable();
+    let is_entry_enabled = match hosts.peek() {
+        Some(_) => hosts.any(|it| it.admin_state == AdminState::Enabled && it.weight > 0),
+        None => !pool.services.is_empty(),
+    };
+    is_entry_enabled && pool.discovered_state(&seen.member).admin_state == AdminState::Enabled
 }
 
 fn by_name(seen: &[MemberStatus]) -> HashMap<&str, &MemberStatus> {

@@ -74,11 +74,12 @@ impl Wait {
             verify(call, &member, &not_applied).await;
         }
         let check_unchanged = || {
-            let Some(before) = written.as_ref().and_then(|pool| pool.spec.member(&member)) else {
+            let Some(before) = written.as_ref().and_then(|pool| pool.spec.any_member(&member))
+            else {
                 return Err(Failure::missing_member(call.name(), &member));
             };
             let change =
-                conflicting_change_message(before, self.state, pool().as_ref().map(|it| &it.spec));
+                conflicting_change_message(&before, self.state, pool().as_ref().map(|it| &it.spec));
             change.map_or(Ok(()), |detail| {
                 Err(Failure::new(
                     409,

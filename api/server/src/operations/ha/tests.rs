@@ -65,6 +65,7 @@ fn report(name: &str, state: GroupState) -> NodeReport {
         pools: Vec::new(),
         unavailable_roots: Vec::new(),
         backup_schedules: Vec::new(),
+        discovery: Vec::new(),
         notifiers: Vec::new(),
         scripts: Vec::new(),
         waf_rule_sets: Vec::new(),

@@ -25,7 +25,7 @@ pub(super) fn sight(pool: &Pool, now_ms: u64) -> PoolSight {
             Some(NoMember::AllDisabled) => {
                 !pool.members().iter().any(|it| it.state.is_available(now_ms))
             }
-            Some(NoMember::NoMembers) => !pool.spec().dns_members.is_empty(),
+            Some(NoMember::NoMembers) => pool.spec().has_discovery(),
             Some(_) => true,
         },
         requests_total: traffic().map(|it| it.requests_total()).sum(),

@@ -205,6 +205,7 @@ fn shared_part(resource: &AnyResource) -> Value {
 fn pool_part(pool: &PoolSpec) -> Value {
     let members =
         pool.members.iter().map(|it| json!(it)).chain(pool.dns_members.iter().map(|it| json!(it)));
+    let members = members.chain(pool.services.iter().map(|it| json!(it)));
     let local = ["admin_state", "connection_limit", "drain_until_ms", "name", "resolvers"];
     json!({
         "members": members.map(|it| without(it, &local)).collect::<Value>(),

@@ -225,6 +225,15 @@ families! {
         PROCESS_START_TIME = Gauge "process_start_time_seconds" [];
     }
 
+    "Service discovery" {
+        /// 1 while this node cannot read a discovery source, otherwise 0.
+        DISCOVERY_FAILING = Gauge "ballast_discovery_failing" ["source"];
+        /// Members that a pool has from a service, without those that have left it.
+        DISCOVERY_MEMBERS = Gauge "ballast_discovery_members" ["pool", "service"];
+        /// 1 while a service has no healthy instance and its last members are kept, otherwise 0.
+        DISCOVERY_EMPTY = Gauge "ballast_discovery_empty" ["pool", "service"];
+    }
+
     "Backups" {
         /// Creation time of the latest backup that this node has found for a schedule, as a Unix timestamp, or 0.
         BACKUP_NEWEST = Gauge "ballast_backup_newest_timestamp_seconds" ["schedule"];

@@ -1,0 +1,48 @@
+//! Discovery sources, and what each node sees in them.
+
+use ballast_client::tolerant;
+use ballast_model::DiscoverySourceSpec;
+use ballast_model::discovery::DiscoveryStatus;
+use serde_json::Value;
+
+use crate::output::{Field, Table, Tone};
+
+pub(super) const HEADINGS: &[&str] = &["TYPE", "URL", "SITES FROM LABELS"];
+
+pub(super) fn row(spec: &DiscoverySourceSpec) -> Vec<Field> {
+    let domains = spec.sites.as_ref().map(|it| it.domains.join(",")).unwrap_or_default();
+    vec![spec.kind.as_str().into(), spec.url.as_str().into(), domains.into()]
+}
+
+pub(super) fn render(status: &Value, colours: bool) -> String {
+    let mut nodes = Table::new(&["NODE", "STATE", "SERVICES", "ERROR"]);
+    let mut used = Table::new(&["POOL", "SERVICE", "NODE", "MEMBERS", "NOTE"]);
+    for node in status["nodes"].as_array().into_iter().flatten() {
+        let Ok(seen) = tolerant::from_value::<DiscoveryStatus>(&node["discovery"]) else {
+            continue;
+        };
+        let name = node["node"].as_str().unwrap_or_default();
+        let state = match (&seen.error, seen.is_connected) {
+            (Some(_), _) => Field::toned("failing", Tone::Bad),
+            (None, true) => Field::toned("connected", Tone::Good),
+            (None, false) => "connecting".into(),
+        };
+        let (available, error) = (seen.available.join(","), seen.error.unwrap_or_default());
+        nodes.row(vec![name.into(), state, available.into(), error.into()]);
+        for it in seen.services {
+            let note = it
+                .error
+                .unwrap_or_else(|| if it.is_empty { "no healthy instance" } else { "" }.to_owned());
+            let count = it.member_count.to_string();
+            used.row(vec![
+                it.pool.into(),
+                it.service.into(),
+                name.into(),
+                count.into(),
+                note.into(),
+            ]);
+        }
+    }
+    let tables = [nodes, used].into_iter().filter(|it| it.len() > 0);
+    tables.flat_map(|it| ["\n\n".to_owned(), it.render(colours)]).collect()
+}

@@ -1,0 +1,38 @@
+//! Discovery sources that fail, and instances and sites that cannot be used.
+
+use super::Subject;
+use super::phrase::some_of;
+use crate::base::kind::Kind;
+
+diagnoses! {
+    /// What is wrong with service discovery.
+    #[non_exhaustive]
+    DiscoveryProblem {
+        /// A node cannot read a discovery source. Its pools keep their last members.
+        Failing(Warning, "discovery_failing") { discovery_source: String, node: String, error: String }
+        about Subject::new(Kind::DiscoverySource, discovery_source).on(node);
+        says "node {node} cannot read discovery source {discovery_source}, so its pools keep their last members: {error}";
+
+        /// A source has no healthy instance of a pool's service. The pool keeps the last members, except for those in
+        /// maintenance.
+        Empty(Warning, "discovery_empty") { pool: String, name: String, nodes: Vec<String>, member_count: usize }
+        about Subject::member(pool, name);
+        says "pool {pool}: {nodes} found no healthy instance of {name}; {meanwhile}",
+            nodes = some_of(nodes),
+            meanwhile = match member_count {
+                0 => phrase!("check the name, the tags and the permissions"),
+                1 => phrase!("the last known address remains in use"),
+                count => phrase!("the last {count} known addresses remain in use", count),
+            };
+
+        /// A healthy instance of a service cannot become a member.
+        Ignored(Warning, "discovery_instance_ignored") { pool: String, name: String, count: usize, error: String }
+        about Subject::member(pool, name);
+        says "pool {pool} ignores {count} of the instances of {name}: {error}";
+
+        /// A container's labels ask for a site or domain that it cannot have.
+        SiteRefused(Warning, "discovery_site_refused") { discovery_source: String, name: String, error: String }
+        about Subject::new(Kind::DiscoverySource, discovery_source);
+        says "discovery source {discovery_source} cannot publish service {name}: {error}";
+    }
+}

@@ -1,0 +1,125 @@
+//! Service discovery from Consul, Docker and Podman (ADR 44).
+//!
+//! ```text
+//! source ──► feed ──► listing ──► members of each service ──► pools      on every traffic node
+//!                        └──────► claims of labels ──► sites in the log  on the leader
+//! ```
+
+#![forbid(unsafe_code)]
+
+mod listing;
+mod members;
+mod problems;
+mod sites;
+mod sources;
+mod stored;
+mod token;
+mod watcher;
+
+use std::sync::Arc;
+
+use axum::Router;
+use ballast_api::base::failure::Answer;
+use ballast_api::context::app::App;
+use ballast_api::context::feature::{ObservedField, Problems, Selector};
+use ballast_api::{Feature, TaskGroup};
+use ballast_model::discovery::DiscoveryStatus;
+use ballast_model::status::{NodeReport, NodeStatus};
+use ballast_model::{AnyDraft, Config, FieldErrors, Kind, State};
+use ballast_telemetry::Metrics;
+use ballast_telemetry::prometheus::families;
+use futures_util::future::BoxFuture;
+use serde_json::json;
+use utoipa::OpenApi;
+
+pub use crate::watcher::Watcher;
+
+/// Service discovery.
+pub struct Discovery {
+    /// None on a witness.
+    pub watcher: Option<Arc<Watcher>>,
+}
+
+impl Feature for Discovery {
+    fn schemas(&self) -> utoipa::openapi::OpenApi {
+        #[derive(OpenApi)]
+        #[openapi(components(schemas(DiscoveryStatus)))]
+        struct Schemas;
+        Schemas::openapi()
+    }
+
+    fn peer_routes(&self) -> Router {
+        sites::task::peer_router(self.watcher.clone())
+    }
+
+    fn spawn(&self, app: &Arc<App>, tasks: &mut TaskGroup) {
+        let app = Arc::clone(app);
+        tasks.spawn("sites from labels", |stop| async move {
+            stop.run_until_cancelled(sites::task::run(&app)).await;
+        });
+    }
+
+    fn prepare<'a>(
+        &'a self,
+        app: &'a App,
+        config: &'a Config,
+        draft: &'a mut AnyDraft,
+        errors: &'a mut FieldErrors,
+    ) -> BoxFuture<'a, Answer<()>> {
+        Box::pin(async move {
+            match draft {
+                AnyDraft::DiscoverySource(draft) => {
+                    token::seal(app.store.keys(), config, draft, errors)
+                }
+                _ => Ok(()),
+            }
+        })
+    }
+
+    fn report(&self, status: &mut NodeStatus) {
+        status.discovery = self.watcher.as_ref().map(|it| it.statuses()).unwrap_or_default();
+    }
+
+    fn limit_status(&self, status: &mut NodeStatus, sees: Selector<'_>) {
+        status.discovery.retain(|it| sees(Kind::DiscoverySource, &it.name));
+        for source in &mut status.discovery {
+            source.services.retain(|it| sees(Kind::Pool, &it.pool));
+            source.sites.clear();
+        }
+    }
+
+    fn observed(&self) -> &'static [ObservedField] {
+        &[ObservedField {
+            kind: Kind::DiscoverySource,
+            name: "discovery",
+            schema: "DiscoveryStatus",
+            find: |status, name| json!(status.discovery.iter().find(|it| it.name == name)),
+        }]
+    }
+
+    fn problems<'a>(
+        &'a self,
+        _app: &'a App,
+        state: &'a State,
+        nodes: &'a [NodeReport],
+    ) -> BoxFuture<'a, Problems> {
+        Box::pin(async move { problems::all(&state.config, nodes) })
+    }
+
+    fn write_metrics(&self, metrics: &mut Metrics, _state: &State, _status: &NodeStatus) {
+        let sources = self.watcher.as_ref().map(|it| it.statuses()).unwrap_or_default();
+        let mut family = metrics.family(families::DISCOVERY_FAILING);
+        for it in &sources {
+            family.sample(&[("source", &it.name)], u64::from(it.error.is_some()));
+        }
+        let services = || sources.iter().flat_map(|it| &it.services);
+        let mut family = metrics.family(families::DISCOVERY_MEMBERS);
+        for it in services() {
+            family.sample(&[("pool", &it.pool), ("service", &it.service)], it.member_count as u64);
+        }
+        let mut family = metrics.family(families::DISCOVERY_EMPTY);
+        for it in services() {
+            family.sample(&[("pool", &it.pool), ("service", &it.service)], u64::from(it.is_empty));
+        }
+    }
+}

@@ -1,0 +1,103 @@
+//! What a source has reported, in a form that is the same for all types of sources.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddr};
+
+use ballast_model::discovery::SiteClaim;
+use ballast_model::{Message, message};
+
+/// Most characters of each of the two parts of an instance's name.
+const NAME_PART_MAX_CHARS: usize = 128;
+
+/// One successful response.
+#[derive(Debug, Default)]
+pub(crate) struct Listing {
+    /// Instances of other services show which addresses have been reused.
+    pub(crate) instances: Vec<Instance>,
+    /// The names of the source's services.
+    pub(crate) available: BTreeSet<String>,
+    pub(crate) claims: BTreeSet<SiteClaim>,
+}
+
+/// A container, or a registration in Consul.
+#[derive(Clone, Debug)]
+pub(crate) struct Instance {
+    /// See [`instance_name`].
+    pub(crate) name: String,
+    pub(crate) service: String,
+    pub(crate) tags: Vec<String>,
+    pub(crate) condition: Condition,
+    pub(crate) weight: u16,
+    pub(crate) location: Location,
+    /// The port to use unless the pool names one.
+    pub(crate) port: Option<u16>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Condition {
+    Ready,
+    /// Starting, stopping, or failing a health check.
+    NotReady,
+    /// An operator has taken it out of service.
+    Maintenance,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum Location {
+    /// No other instance has this address.
+    Own(IpAddr),
+    /// The address of a host, where other instances use other ports.
+    Shared(IpAddr),
+    /// Where each of its ports is published.
+    Published(BTreeMap<u16, SocketAddr>),
+    /// Why it has no usable address.
+    Unknown(Message),
+}
+
+impl Instance {
+    /// Where it serves `port`, or else its own port.
+    pub(crate) fn address(&self, port: Option<u16>) -> Result<SocketAddr, Message> {
+        let port = port.or(self.port).filter(|it| *it > 0).ok_or_else(|| {
+            message!(
+                "discovery.no_port",
+                "its port is unknown; set port in the pool's service, or give a container the label ballast.port"
+            )
+        });
+        match &self.location {
+            Location::Own(ip) | Location::Shared(ip) => Ok(SocketAddr::new(*ip, port?)),
+            Location::Published(all) => {
+                let port = port?;
+                all.get(&port).copied().ok_or_else(|| {
+                    message!(
+                        "discovery.not_published",
+                        "its port {port} is not published on an address that this node can use",
+                        port
+                    )
+                })
+            }
+            Location::Unknown(why) => Err(why.clone()),
+        }
+    }
+
+    /// Whether connections to `address` reach this instance.
+    pub(crate) fn occupies(&self, address: SocketAddr) -> bool {
+        match &self.location {
+            Location::Own(ip) => *ip == address.ip(),
+            Location::Shared(_) => self.address(None).is_ok_and(|it| it == address),
+            Location::Published(all) => all.values().any(|it| *it == address),
+            Location::Unknown(_) => false,
+        }
+    }
+}
+
+/// `ID.PLACE`, with the characters that a member's name can have. The place is a Consul node or a container's source.
+pub(crate) fn instance_name(id: &str, place: &str) -> String {
+    let plain = |text: &str| -> String {
+        let is_plain = |it: char| it.is_ascii_alphanumeric() || "._-".contains(it);
+        text.chars()
+            .take(NAME_PART_MAX_CHARS)
+            .map(|it| if is_plain(it) { it } else { '_' })
+            .collect()
+    };
+    format!("{}.{}", plain(id), plain(place))
+}

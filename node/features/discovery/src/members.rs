@@ -1,0 +1,199 @@
+//! The members that one pool has from one service. Pure.
+//!
+//! Invariant: a listing without a usable instance removes no member, unless the member is in maintenance or its address now
+//! belongs to another instance.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use ballast_balance::DiscoveredMember;
+use ballast_model::discovery::ServiceStatus;
+use ballast_model::{Message, PoolService, message};
+
+use crate::listing::{Condition, Instance, Listing};
+
+#[derive(Debug, Default)]
+pub(crate) struct Members {
+    present: Vec<DiscoveredMember>,
+    /// Each with the end of its drain, oldest first.
+    leaving: Vec<(DiscoveredMember, Instant)>,
+    is_empty: bool,
+    ignored: Vec<Message>,
+}
+
+impl Members {
+    /// Starts with the members of a previous process.
+    pub(crate) fn remembered(present: Vec<DiscoveredMember>) -> Self {
+        Self { present, ..Self::default() }
+    }
+
+    pub(crate) fn update(&mut self, service: &PoolService, listing: &Listing, now: Instant) {
+        let mut found = self.usable(service, listing);
+        self.is_empty = found.is_empty() && self.ignored.is_empty();
+        if found.is_empty() {
+            let is_withdrawn = |member: &DiscoveredMember| {
+                let mut all = listing.instances.iter();
+                all.any(|it| it.name == member.instance && it.condition == Condition::Maintenance)
+            };
+            found.extend(
+                self.present
+                    .iter()
+                    .filter(|it| !is_withdrawn(it) && !is_reused(it, listing))
+                    .cloned(),
+            );
+        }
+        let addresses: BTreeSet<_> = found.iter().map(|it| it.address).collect();
+        let until = now + Duration::from_secs(service.drain_s.into());
+        let before = std::mem::replace(&mut self.present, found);
+        self.leaving.extend(
+            before.into_iter().map(|it| (DiscoveredMember { is_leaving: true, ..it }, until)),
+        );
+        self.leaving.retain(|(it, _)| !addresses.contains(&it.address) && !is_reused(it, listing));
+        let excess_count = self.leaving.len().saturating_sub(service.instance_max_count as usize);
+        self.leaving.drain(..excess_count);
+    }
+
+    /// The ready instances that fit into the pool. Notes why the others do not.
+    fn usable(&mut self, service: &PoolService, listing: &Listing) -> Vec<DiscoveredMember> {
+        let is_ready = |it: &&Instance| {
+            it.service == service.service
+                && it.condition == Condition::Ready
+                && service.tags.iter().all(|tag| it.tags.contains(tag))
+        };
+        let mut ready: Vec<_> = listing.instances.iter().filter(is_ready).collect();
+        let current: BTreeSet<_> = self.present.iter().map(|it| &it.instance).collect();
+        ready.sort_by_key(|it| (!current.contains(&it.name), &it.name));
+        let (mut found, mut addresses, max) =
+            (Vec::new(), BTreeSet::new(), service.instance_max_count);
+        self.ignored.clear();
+        for instance in ready {
+            let why = match instance.address(service.port) {
+                // Draining one of two members with the same address would not drain the server.
+                Ok(address) if addresses.contains(&address) => continue,
+                Ok(address) if found.len() < max as usize => {
+                    addresses.insert(address);
+                    let (name, weight) = (instance.name.clone(), instance.weight);
+                    found.push(DiscoveredMember {
+                        instance: name,
+                        address,
+                        weight,
+                        is_leaving: false,
+                    });
+                    continue;
+                }
+                Ok(_) => {
+                    message!("discovery.too_many", "instance_max_count is {max}; raise it", max)
+                }
+                Err(why) => why,
+            };
+            self.ignored.push(message!(
+                "discovery.ignored",
+                "{instance}: {why}",
+                instance = instance.name,
+                why
+            ));
+        }
+        found.sort_by(|one, other| one.instance.cmp(&other.instance));
+        found
+    }
+
+    /// Removes the members whose drain has ended. Returns when the next one ends.
+    pub(crate) fn expire(&mut self, now: Instant) -> Option<Instant> {
+        self.leaving.retain(|(_, until)| *until > now);
+        self.leaving.iter().map(|it| it.1).min()
+    }
+
+    pub(crate) fn all(&self) -> Vec<DiscoveredMember> {
+        self.present.iter().chain(self.leaving.iter().map(|it| &it.0)).cloned().collect()
+    }
+
+    pub(crate) fn status(&self, pool: &str, service: &str) -> ServiceStatus {
+        ServiceStatus {
+            pool: pool.to_owned(),
+            service: service.to_owned(),
+            member_count: self.present.len(),
+            is_empty: self.is_empty,
+            ignored_count: self.ignored.len(),
+            error: self.ignored.first().map(|it| it.text.clone()),
+            error_key: self.ignored.first().and_then(|it| it.key.clone()),
+        }
+    }
+}
+
+/// Whether the member's clients would now reach another instance, which may be another team's.
+fn is_reused(member: &DiscoveredMember, listing: &Listing) -> bool {
+    let mut occupants =
+        listing.instances.iter().filter(|it| it.occupies(member.address)).peekable();
+    occupants.peek().is_some() && occupants.all(|it| it.name != member.instance)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::listing::Condition::{Maintenance, NotReady, Ready};
+    use crate::listing::Location;
+
+    /// The members after each listing. An instance is its name, the last octet of its address, and its condition. Its
+    /// service is the first letter of its name. A member that is leaving has a `-`.
+    fn after(service: &PoolService, listings: &[&[(&str, u8, Condition)]]) -> (Members, String) {
+        let mut members = Members::default();
+        for listing in listings {
+            let instances = listing.iter().map(|(name, last, condition)| Instance {
+                name: (*name).to_owned(),
+                service: name[..1].to_owned(),
+                tags: Vec::new(),
+                condition: *condition,
+                weight: 1,
+                location: Location::Own([10, 0, 0, *last].into()),
+                port: Some(80),
+            });
+            let listing = Listing { instances: instances.collect(), ..Listing::default() };
+            members.update(service, &listing, Instant::now());
+        }
+        let names =
+            members.all().into_iter().map(|it| it.instance + if it.is_leaving { "-" } else { "" });
+        let names = names.collect::<Vec<_>>().join(" ");
+        (members, names)
+    }
+
+    const BOTH: &[(&str, u8, Condition)] = &[("a1", 1, Ready), ("a2", 2, Ready), ("b1", 3, Ready)];
+
+    #[test]
+    fn an_instance_that_leaves_is_drained_and_then_removed() {
+        let service = PoolService::new("s", "a");
+        let (mut members, names) =
+            after(&service, &[BOTH, &[("a1", 1, NotReady), ("a2", 2, Ready)]]);
+        assert_eq!(names, "a2 a1-");
+        let end = members.expire(Instant::now()).unwrap();
+        assert_eq!((members.expire(end), members.all().len()), (None, 1));
+        assert_eq!(after(&service, &[BOTH, &[("a2", 2, Ready)], BOTH]).1, "a1 a2");
+    }
+
+    #[test]
+    fn the_last_members_are_kept_unless_they_are_in_maintenance() {
+        let service = PoolService::new("s", "a");
+        let (members, names) = after(&service, &[BOTH, &[]]);
+        assert_eq!((&*names, members.is_empty), ("a1 a2", true));
+        assert_eq!(
+            after(&service, &[BOTH, &[("a1", 1, Maintenance), ("a2", 2, NotReady)]]).1,
+            "a2 a1-"
+        );
+    }
+
+    #[test]
+    fn an_address_that_another_service_has_taken_gets_no_clients() {
+        let service = PoolService::new("s", "a");
+        assert_eq!(after(&service, &[BOTH, &[], &[("b2", 1, NotReady)]]).1, "a2");
+        assert_eq!(after(&service, &[BOTH, &[("a2", 2, Ready), ("b2", 1, Ready)]]).1, "a2");
+        assert_eq!(after(&service, &[BOTH, &[("a3", 1, Ready)]]).1, "a3 a2-");
+    }
+
+    #[test]
+    fn current_members_are_preferred_beyond_the_limit() {
+        let mut service = PoolService::new("s", "a");
+        service.instance_max_count = 1;
+        let (members, names) = after(&service, &[&[("a2", 2, Ready)], BOTH]);
+        assert_eq!(names, "a2");
+        assert_eq!(members.status("", "").error.unwrap(), "a1: instance_max_count is 1; raise it");
+    }
+}

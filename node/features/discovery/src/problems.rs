@@ -1,0 +1,71 @@
+//! Turns the nodes' reports into status problems.
+
+use std::collections::BTreeMap;
+
+use ballast_api::context::feature::Problems;
+use ballast_model::diagnostic::{DiscoveryProblem, short};
+use ballast_model::status::NodeReport;
+use ballast_model::{Config, Diagnostic};
+
+use crate::sites;
+
+pub(crate) fn all(config: &Config, nodes: &[NodeReport]) -> Problems {
+    let nodes = || nodes.iter().flat_map(|it| &it.status);
+    let (mut causes, mut services) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
+    for (node, source) in
+        nodes().flat_map(|node| node.discovery.iter().map(move |it| (&node.name, it)))
+    {
+        if let Some(error) = &source.error {
+            let problem = DiscoveryProblem::Failing {
+                discovery_source: source.name.clone(),
+                node: node.clone(),
+                error: short(error),
+            };
+            causes.push(Diagnostic::from(problem).with_error_key(source.error_key.as_deref()));
+        }
+        for service in &source.services {
+            services.entry((&service.pool, &service.service)).or_default().push((node, service));
+        }
+    }
+    for ((pool, name), seen) in services {
+        let empty = || seen.iter().filter(|it| it.1.is_empty);
+        if let Some(member_count) = empty().map(|it| it.1.member_count).min() {
+            let nodes = empty().map(|it| it.0.clone()).collect();
+            causes.push(
+                DiscoveryProblem::Empty {
+                    pool: pool.clone(),
+                    name: name.clone(),
+                    nodes,
+                    member_count,
+                }
+                .into(),
+            );
+        }
+        if let Some((status, error)) =
+            seen.iter().find_map(|(_, it)| Some((it, it.error.as_ref()?)))
+        {
+            let problem = DiscoveryProblem::Ignored {
+                pool: pool.clone(),
+                name: name.clone(),
+                count: status.ignored_count,
+                error: short(error),
+            };
+            causes.push(Diagnostic::from(problem).with_error_key(status.error_key.as_deref()));
+        }
+    }
+    let claims = sites::claims(nodes().flat_map(|it| &it.discovery));
+    let refusals = if claims.is_empty() {
+        Vec::new()
+    } else {
+        sites::plan(config, &claims, |_, _| false).refusals
+    };
+    let faults = refusals.into_iter().map(|it| {
+        let problem = DiscoveryProblem::SiteRefused {
+            discovery_source: it.source,
+            name: it.service,
+            error: short(&it.why.text),
+        };
+        Diagnostic::from(problem).with_error_key(it.why.key.as_deref())
+    });
+    Problems { causes, faults: faults.collect(), ..Problems::default() }
+}

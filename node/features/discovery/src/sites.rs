@@ -1,0 +1,319 @@
+//! Decides which sites and pools the labels of containers create.
+//!
+//! Invariant: a label never changes a resource that labels have not created, and never takes a domain from another site or
+//! from a team.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use ballast_api::base::controlled::LABEL;
+use ballast_api::base::crypto::random_id;
+use ballast_model::discovery::{DiscoveryStatus, SiteClaim};
+use ballast_model::resource::Labels;
+use ballast_model::spec::discovery_source::{CONTROLLER, LabelSites};
+use ballast_model::spec::site::{ANY_DOMAIN, covers};
+use ballast_model::{
+    AnyDraft, Config, Draft, Edit, FieldErrors, Kind, Message, PoolService, PoolSpec, Precondition,
+    Rejection, Resource, SiteSpec, Spec, message,
+};
+
+pub(crate) mod task;
+
+/// What the labels ask for, each with the name of its source.
+pub(crate) type Claims = BTreeSet<(SiteClaim, String)>;
+
+/// What a site has from labels, and loses when no container has asked for it for long enough.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Part {
+    Domain(String),
+    Source(String),
+}
+
+pub(crate) struct Refusal {
+    pub(crate) source: String,
+    pub(crate) service: String,
+    pub(crate) why: Message,
+}
+
+#[derive(Default)]
+pub(crate) struct Plan {
+    /// The edits of each service that needs any.
+    pub(crate) changes: BTreeMap<String, Vec<Edit>>,
+    pub(crate) refusals: Vec<Refusal>,
+}
+
+struct Service<'a> {
+    /// Only sources with the same settings can share a site, because each could take the other's clients.
+    settings: &'a LabelSites,
+    claimed: BTreeSet<Part>,
+}
+
+pub(crate) fn claims<'a>(sources: impl Iterator<Item = &'a DiscoveryStatus>) -> Claims {
+    sources
+        .flat_map(|source| source.sites.iter().map(|it| (it.clone(), source.name.clone())))
+        .collect()
+}
+
+/// `is_over` is called for each part that no container asks for, with its service and settings, and says whether to remove it.
+pub(crate) fn plan(
+    config: &Config,
+    claims: &Claims,
+    mut is_over: impl FnMut((&str, &Part), &LabelSites) -> bool,
+) -> Plan {
+    let settings_of = |source: &str| config.discovery_sources.get(source)?.spec.sites.as_ref();
+    // A site is left alone if its sources no longer have `sites`, for example because an older file was applied.
+    let existing = config.pools.iter().filter(|it| is_own(&it.labels)).filter_map(|pool| {
+        let settings = pool.spec.services.iter().find_map(|it| settings_of(&it.source))?;
+        Some((pool.name.as_str(), Service { settings, claimed: BTreeSet::new() }))
+    });
+    let (mut services, mut plan, mut owners) = (
+        existing.collect::<BTreeMap<_, _>>(),
+        Plan::default(),
+        BTreeMap::<&String, &String>::new(),
+    );
+    for (claim, source) in claims {
+        let Some(settings) = settings_of(source) else { continue };
+        let is_shared = services.get(&*claim.service).is_none_or(|it| it.settings == settings);
+        let owner = owners.get(&claim.domain).filter(|it| **it != &claim.service);
+        let why = refusal(config, claim, settings, is_shared)
+            .or_else(|| owner.map(|it| taken(&claim.domain, Kind::Site, it)));
+        if let Some(why) = why {
+            plan.refusals.push(Refusal {
+                source: source.clone(),
+                service: claim.service.clone(),
+                why,
+            });
+            continue;
+        }
+        owners.insert(&claim.domain, &claim.service);
+        let service = services
+            .entry(&claim.service)
+            .or_insert(Service { settings, claimed: BTreeSet::new() });
+        service.claimed.extend([Part::Domain(claim.domain.clone()), Part::Source(source.clone())]);
+    }
+    for (name, Service { settings, mut claimed }) in services {
+        let source = claimed.iter().find_map(Part::source).cloned();
+        let unclaimed: Vec<_> = parts(config, name).filter(|it| !claimed.contains(it)).collect();
+        claimed.extend(unclaimed.into_iter().filter(|it| !is_over((name, it), settings)));
+        let edits = edits(config, name, settings, &claimed);
+        if edits.is_empty() {
+            continue;
+        }
+        match (config.edited(&edits, 0, 0), source) {
+            (Ok(_), _) => drop(plan.changes.insert(name.to_owned(), edits)),
+            (Err(rejection), Some(source)) => plan.refusals.push(Refusal {
+                source,
+                service: name.to_owned(),
+                why: explain(&rejection),
+            }),
+            // Another resource uses the pool, so it stays. Its site does not.
+            (Err(_), None) if edits.len() > 1 && config.edited(&edits[..1], 0, 0).is_ok() => {
+                plan.changes.insert(name.to_owned(), edits[..1].to_vec());
+            }
+            (Err(_), None) => {}
+        }
+    }
+    plan.refusals.dedup_by(|one, other| one.service == other.service && one.source == other.source);
+    plan
+}
+
+impl Part {
+    fn source(&self) -> Option<&String> {
+        if let Self::Source(name) = self { Some(name) } else { None }
+    }
+
+    fn domain(&self) -> Option<&String> {
+        if let Self::Domain(name) = self { Some(name) } else { None }
+    }
+}
+
+/// A scoped account can set the controller's label too, but only together with its own.
+fn is_own(labels: &Labels) -> bool {
+    *labels == own_labels()
+}
+
+fn own_labels() -> Labels {
+    [(LABEL.to_owned(), CONTROLLER.to_owned())].into()
+}
+
+/// The present domains and sources of a service.
+fn parts<'a>(config: &'a Config, name: &'a str) -> impl Iterator<Item = Part> {
+    let site = config.sites.get(name).filter(|it| is_own(&it.labels));
+    let domains = site.into_iter().flat_map(|it| it.spec.domains.iter().cloned().map(Part::Domain));
+    let services = config.pools.get(name).into_iter().flat_map(|it| &it.spec.services);
+    domains.chain(
+        services.filter(move |it| it.service == name).map(|it| Part::Source(it.source.clone())),
+    )
+}
+
+/// Why a container cannot have a domain. `is_shared` is false if a source with other settings has its service.
+fn refusal(
+    config: &Config,
+    SiteClaim { service, domain }: &SiteClaim,
+    settings: &LabelSites,
+    is_shared: bool,
+) -> Option<Message> {
+    let mut errors = FieldErrors::default();
+    Draft::new(service, SiteSpec::new(vec![domain.clone()], settings.virtual_servers.clone()))
+        .validate(&mut errors);
+    let errors = errors.into_vec();
+    if errors.iter().any(|it| it.pointer == "/name") {
+        return Some(message!(
+            "discovery.invalid_service",
+            "the container that asks for {domain} needs the label ballast.service, with letters, digits, '.', '_' and '-' only",
+            domain
+        ));
+    }
+    if domain.contains('*') || errors.iter().any(|it| it.pointer.starts_with("/spec/domains")) {
+        return Some(message!(
+            "discovery.invalid_domain",
+            "{domain:?} must be a host name without a wildcard, scheme or port",
+            domain
+        ));
+    }
+    if !settings.domains.iter().any(|it| covers(it, domain)) {
+        return Some(message!(
+            "discovery.domain_not_allowed",
+            "{domain} is not in the source's sites.domains",
+            domain
+        ));
+    }
+    let is_foreign = |kind| config.resource(kind, service).is_some_and(|it| !is_own(it.labels()));
+    if let Some(kind) =
+        [Kind::Site, Kind::Pool].into_iter().find(|it| !is_shared || is_foreign(*it))
+    {
+        return Some(message!(
+            "discovery.name_taken",
+            "{resource} was not created by this source; use another value for ballast.service",
+            resource = Message::resource(kind, service)
+        ));
+    }
+    if let Some(team) = config.team_of_domain(domain) {
+        return Some(taken(domain, Kind::Team, &team.name));
+    }
+    let mut sites =
+        settings.virtual_servers.iter().filter_map(|server| config.site_for(server, domain));
+    let other = sites.find(|site| {
+        site.name != *service
+            && site.spec.domains.iter().any(|it| it != ANY_DOMAIN && covers(it, domain))
+    });
+    other.map(|it| taken(domain, Kind::Site, &it.name))
+}
+
+fn taken(domain: &str, kind: Kind, name: &str) -> Message {
+    message!(
+        "discovery.domain_taken",
+        "{domain} belongs to {resource}",
+        domain,
+        resource = Message::resource(kind, name)
+    )
+}
+
+fn explain(rejection: &Rejection) -> Message {
+    match rejection {
+        Rejection::Invalid { errors } if !errors.is_empty() => {
+            Message::verbatim(format!("{}: {}", errors[0].pointer, errors[0].message))
+        }
+        other => Message::verbatim(other),
+    }
+}
+
+/// The edits that give a service these parts. The site's edit comes first.
+fn edits(config: &Config, name: &str, settings: &LabelSites, parts: &BTreeSet<Part>) -> Vec<Edit> {
+    let (site, pool) =
+        (config.sites.get(name).map(|it| &**it), config.pools.get(name).map(|it| &**it));
+    if site.is_some_and(|it| !is_own(&it.labels)) {
+        return Vec::new();
+    }
+    let domains: Vec<_> = parts.iter().filter_map(Part::domain).cloned().collect();
+    let sources: Vec<_> = parts.iter().filter_map(Part::source).collect();
+    if domains.is_empty() || sources.is_empty() {
+        // A site that was created anew would lack what someone has added, such as authentication.
+        let is_site_edited = site.is_some_and(|it| {
+            it.spec
+                != managed_site(
+                    &new_site(name),
+                    &it.spec.domains,
+                    &it.spec.virtual_servers,
+                    it.spec.acme.as_ref(),
+                )
+        });
+        let is_pool_edited = pool.is_some_and(|it| {
+            let services =
+                it.spec.services.iter().map(|it| PoolService::new(&it.source, name)).collect();
+            it.spec
+                != PoolSpec {
+                    services,
+                    discovered_states: it.spec.discovered_states.clone(),
+                    ..new_pool()
+                }
+        });
+        if is_site_edited || is_pool_edited {
+            return Vec::new();
+        }
+        return site.map(delete).into_iter().chain(pool.map(delete)).collect();
+    }
+    let base = site.map_or_else(|| new_site(name), |it| it.spec.clone());
+    let site_spec =
+        managed_site(&base, &domains, &settings.virtual_servers, settings.acme.as_ref());
+    let mut pool_spec = pool.map_or_else(new_pool, |it| it.spec.clone());
+    pool_spec.services.retain(|it| it.service != name || sources.contains(&&it.source));
+    for source in sources {
+        if !pool_spec.services.iter().any(|it| it.service == name && it.source == *source) {
+            pool_spec.services.push(PoolService::new(source, name));
+        }
+    }
+    put(name, site, site_spec, AnyDraft::Site)
+        .into_iter()
+        .chain(put(name, pool, pool_spec, AnyDraft::Pool))
+        .collect()
+}
+
+fn new_site(pool: &str) -> SiteSpec {
+    let mut site = SiteSpec::new(Vec::new(), Vec::new());
+    pool.clone_into(&mut site.pool);
+    site
+}
+
+fn managed_site(
+    base: &SiteSpec,
+    domains: &[String],
+    servers: &[String],
+    acme: Option<&ballast_model::SiteAcme>,
+) -> SiteSpec {
+    let mut site = base.clone();
+    (site.domains, site.virtual_servers, site.acme) =
+        (domains.to_vec(), servers.to_vec(), acme.cloned());
+    site
+}
+
+/// Many containers have no health check, so one that fails its requests is ejected.
+fn new_pool() -> PoolSpec {
+    PoolSpec {
+        outlier_ejection: Some(ballast_model::OutlierEjection::default()),
+        ..PoolSpec::default()
+    }
+}
+
+fn delete<S: Spec>(resource: &Resource<S>) -> Edit {
+    Edit::delete(S::KIND, &resource.name).only_if(Precondition::Revision(resource.revision))
+}
+
+fn put<S: Spec>(
+    name: &str,
+    present: Option<&Resource<S>>,
+    spec: S,
+    wrap: fn(Draft<S>) -> AnyDraft,
+) -> Option<Edit> {
+    let mut draft = Draft::new(name, spec);
+    draft.labels = own_labels();
+    let Some(present) = present else {
+        return Some(Edit::put(wrap(draft), random_id()).only_if(Precondition::Absent));
+    };
+    draft.description.clone_from(&present.description);
+    (!draft.is_as(present)).then(|| {
+        Edit::put(wrap(draft), &present.uid).only_if(Precondition::Revision(present.revision))
+    })
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,102 @@
+//! Writes the sites from labels, on the leader.
+//!
+//! Invariant: nothing is removed unless every traffic node has read every source of the service, for the whole delay.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use axum::routing::post;
+use axum::{Json, Router};
+use ballast_api::context::app::App;
+use ballast_clock::now_ms;
+use ballast_model::discovery::DiscoveryStatus;
+use ballast_model::{Command, CommandBody, Config, Edit, NodeRole, Origin, Outcome};
+use futures_util::future::join_all;
+use tokio::time::sleep;
+
+use super::{Part, claims, plan};
+use crate::{Discovery, Watcher};
+
+/// Path below `/peer/v1/`.
+const PEER_SOURCES: &str = "discovery/sources";
+const PEER_TIMEOUT: Duration = Duration::from_millis(500);
+const INTERVAL: Duration = Duration::from_millis(500);
+
+/// Since when no container has asked for each part of a service.
+type Unclaimed = BTreeMap<(String, Part), Instant>;
+
+/// It sleeps while no source has `sites`.
+pub(crate) async fn run(app: &App) {
+    let (mut snapshots, mut unclaimed) = (app.store.watch(), Unclaimed::new());
+    while snapshots.wait_for(|it| with_sites(&it.state.config).next().is_some()).await.is_ok() {
+        let is_leader = app.store.status().leader_id == Some(app.store.node_id());
+        unclaimed = if is_leader { reconcile(app, &unclaimed).await } else { Unclaimed::new() };
+        sleep(INTERVAL).await;
+    }
+}
+
+fn with_sites(config: &Config) -> impl Iterator<Item = &String> {
+    config.discovery_sources.iter().filter(|it| it.spec.sites.is_some()).map(|it| &it.name)
+}
+
+async fn reconcile(app: &App, before: &Unclaimed) -> Unclaimed {
+    let snapshot = app.snapshot();
+    let config = &snapshot.state.config;
+    let nodes = config.nodes.iter().filter(|it| it.spec.role == NodeRole::Traffic);
+    let reports = join_all(nodes.map(|it| fetch(app, it.spec.node_id))).await;
+    let is_read = |name: &String| {
+        reports.iter().all(|node| node.iter().any(|it| it.name == *name && it.is_connected))
+    };
+    let (now, mut unclaimed) = (Instant::now(), Unclaimed::new());
+    let plan = plan(config, &claims(reports.iter().flatten()), |(service, part), settings| {
+        let sources = config.pools.get(service).into_iter().flat_map(|it| &it.spec.services);
+        if !sources.map(|it| &it.source).all(is_read) {
+            return false;
+        }
+        let key = (service.to_owned(), part.clone());
+        let since = before.get(&key).copied().unwrap_or(now);
+        unclaimed.insert(key, since);
+        (now - since).as_secs() >= u64::from(settings.delete_after_s)
+    });
+    for (service, edits) in plan.changes {
+        if !write(app, &service, edits).await {
+            break;
+        }
+    }
+    unclaimed
+}
+
+/// Returns whether the log accepts entries. The next round repeats what has failed.
+async fn write(app: &App, service: &str, edits: Vec<Edit>) -> bool {
+    let origin = Origin { actor: format!("node/{}", app.store.node_name()), ..Origin::default() };
+    let mut command = Command::new(origin, now_ms(), CommandBody::Edit { edits });
+    command.note = Some(format!("the labels of service {service} have changed"));
+    let outcome = app.store.propose(command).await;
+    match &outcome {
+        Ok(Outcome::Rejected { rejection }) => {
+            tracing::debug!(service, %rejection, "cannot change a site from labels");
+        }
+        Ok(_) => tracing::info!(service, "changed a site from labels"),
+        Err(error) => tracing::warn!(service, %error, "cannot change a site from labels"),
+    }
+    outcome.is_ok()
+}
+
+/// Empty if the node does not respond.
+async fn fetch(app: &App, node_id: u64) -> Vec<DiscoveryStatus> {
+    if node_id == app.store.node_id() {
+        return statuses(app.features.get::<Discovery>().watcher.as_deref());
+    }
+    app.store.peers().call(node_id, PEER_SOURCES, &(), PEER_TIMEOUT).await.unwrap_or_default()
+}
+
+fn statuses(watcher: Option<&Watcher>) -> Vec<DiscoveryStatus> {
+    let all = watcher.map(Watcher::statuses).unwrap_or_default().into_iter();
+    all.map(|it| DiscoveryStatus { available: Vec::new(), services: Vec::new(), ..it }).collect()
+}
+
+pub(crate) fn peer_router(watcher: Option<Arc<Watcher>>) -> Router {
+    Router::new()
+        .route(&format!("/{PEER_SOURCES}"), post(async move || Json(statuses(watcher.as_deref()))))
+}

@@ -1,0 +1,122 @@
+use ballast_model::json::read_draft;
+use serde_json::{Value, json};
+
+use super::*;
+
+fn with(config: &Config, kind: Kind, document: Value) -> Config {
+    config.edited(&[Edit::put(read_draft(kind, document, "").unwrap(), random_id())], 1, 1).unwrap()
+}
+
+fn source(name: &str, domain: &str) -> Value {
+    let sites = json!({ "domains": [domain], "virtual_servers": ["http"] });
+    json!({ "name": name, "spec": { "type": "docker", "url": "unix:///run/d.sock", "sites": sites } })
+}
+
+/// The sources `a` and `b` allow `*.test`, and `c` allows `*.c.test`.
+fn config() -> Config {
+    let server =
+        json!({ "protocol": "http", "addresses": ["0.0.0.0"], "ports": [80], "sites_only": true });
+    let site = |name: &str, domain: &str| json!({ "name": name, "spec": { "domains": [domain], "virtual_servers": ["http"], "pool": "own" } });
+    [
+        (Kind::VirtualServer, json!({ "name": "http", "spec": server })),
+        (Kind::Pool, json!({ "name": "own", "spec": {} })),
+        (Kind::Site, site("bank", "bank.test")),
+        (Kind::Site, site("blogs", "*.blogs.test")),
+        (Kind::Site, site("fallback", "*")),
+        (
+            Kind::Team,
+            json!({ "name": "hr", "spec": { "label": "team=hr", "domains": ["*.hr.test"] } }),
+        ),
+        (Kind::DiscoverySource, source("a", "*.test")),
+        (Kind::DiscoverySource, source("b", "*.test")),
+        (Kind::DiscoverySource, source("c", "*.c.test")),
+    ]
+    .into_iter()
+    .fold(Config::default(), |config, (kind, document)| with(&config, kind, document))
+}
+
+/// Applies the plan for claims of the form `source service domain`. Returns the IDs of the refusals too.
+fn apply(config: &Config, claims: &[&str], is_over: bool) -> (Config, Vec<String>) {
+    let claims = claims.iter().map(|it| {
+        let [source, service, domain] =
+            it.split(' ').map(str::to_owned).collect::<Vec<_>>().try_into().unwrap();
+        (SiteClaim { service, domain }, source)
+    });
+    let plan = plan(config, &claims.collect(), |_, _| is_over);
+    let config = plan
+        .changes
+        .values()
+        .fold(config.clone(), |config, edits| config.edited(edits, 2, 2).unwrap());
+    (config, plan.refusals.iter().map(|it| it.why.id().unwrap().to_owned()).collect())
+}
+
+fn domains(config: &Config, site: &str) -> String {
+    config.sites.get(site).map(|it| it.spec.domains.join(" ")).unwrap_or_default()
+}
+
+#[test]
+fn labels_take_nothing_from_anyone_else() {
+    let (config, _) = apply(&config(), &["a shop shop.test"], false);
+    for (claim, id) in [
+        ("a x shop.example", "domain_not_allowed"),
+        ("a x *.x.test", "invalid_domain"),
+        ("a x a/b.test", "invalid_domain"),
+        ("a  x.test", "invalid_service"),
+        ("a x bank.test", "domain_taken"),
+        ("a x ann.blogs.test", "domain_taken"),
+        ("a x pay.hr.test", "domain_taken"),
+        ("a aaa shop.test", "domain_taken"),
+        ("a bank x.test", "name_taken"),
+        ("a own x.test", "name_taken"),
+        ("c shop shop.c.test", "name_taken"),
+    ] {
+        let (after, refusals) = apply(&config, &["a shop shop.test", claim], true);
+        assert_eq!(refusals, [format!("discovery.{id}")], "{claim}");
+        assert!(
+            after.sites.is_same(&config.sites) && after.pools.is_same(&config.pools),
+            "{claim}"
+        );
+    }
+}
+
+#[test]
+fn of_two_new_services_only_one_gets_a_domain() {
+    let (config, refusals) = apply(&config(), &["a one x.test", "a two x.test"], false);
+    assert_eq!(
+        (&*domains(&config, "one"), &*domains(&config, "two"), refusals.len()),
+        ("x.test", "", 1)
+    );
+}
+
+#[test]
+fn a_site_has_the_union_of_the_claims_and_loses_parts_only_after_the_delay() {
+    let (both, _) = apply(&config(), &["a shop shop.test", "b shop www.test"], false);
+    let sources = |config: &Config| config.pools.get("shop").map_or(0, |it| it.spec.services.len());
+    assert_eq!((&*domains(&both, "shop"), sources(&both)), ("shop.test www.test", 2));
+    assert!(apply(&both, &[], false).0.sites.is_same(&both.sites));
+    let (one, _) = apply(&both, &["b shop www.test"], true);
+    assert_eq!((&*domains(&one, "shop"), sources(&one)), ("www.test", 1));
+    let (none, _) = apply(&one, &[], true);
+    assert!(none.sites.get("shop").is_none() && none.pools.get("shop").is_none());
+}
+
+#[test]
+fn an_edited_site_keeps_its_settings_and_is_never_deleted() {
+    let (config, _) = apply(&config(), &["a shop shop.test"], false);
+    let mut document = json!(config.sites.get("shop").unwrap().to_draft());
+    document["spec"]["body_max_bytes"] = 5.into();
+    let (config, _) = apply(&with(&config, Kind::Site, document), &["a shop www.test"], true);
+    let (config, _) = apply(&config, &[], true);
+    assert_eq!(
+        (&*domains(&config, "shop"), config.sites.get("shop").unwrap().spec.body_max_bytes),
+        ("www.test", Some(5))
+    );
+}
+
+#[test]
+fn a_source_that_loses_its_sites_setting_deletes_nothing() {
+    let (config, _) = apply(&config(), &["a shop shop.test"], false);
+    let plain = json!({ "name": "a", "spec": { "type": "docker", "url": "unix:///run/d.sock" } });
+    let (config, _) = apply(&with(&config, Kind::DiscoverySource, plain), &[], true);
+    assert_eq!(domains(&config, "shop"), "shop.test");
+}

@@ -1,0 +1,269 @@
+//! Watches Consul with blocking queries.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::time::Duration;
+
+use ballast_model::spec::pool::dns::is_remote;
+use ballast_model::{DiscoverySourceSpec, Message, message};
+use futures_util::{StreamExt, stream};
+use serde::Deserialize;
+use serde::de::{DeserializeOwned, IgnoredAny};
+use tokio::time::sleep;
+
+use super::endpoint::{Endpoint, encoded, resolve};
+use super::{Outlet, QUERY_PAUSE, Query, RETRY_PAUSE};
+use crate::listing::{Condition, Instance, Listing, Location, instance_name};
+
+/// How long Consul may hold a query. A server that hangs is noticed only after that.
+const WAIT: Duration = Duration::from_secs(10);
+/// The same while the last members are kept, because the reuse of their ports does not end the query.
+const WAIT_WHILE_EMPTY: Duration = Duration::from_secs(1);
+/// Most nodes that are checked for reused ports, and most concurrent lookups of host names.
+const NODE_MAX_COUNT: usize = 32;
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Entry {
+    node: Node,
+    service: Service,
+    checks: Option<Vec<Check>>,
+}
+
+#[derive(Clone, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Node {
+    #[serde(rename = "Node")]
+    name: String,
+    address: String,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+struct Service {
+    #[serde(rename = "ID")]
+    id: String,
+    #[serde(rename = "Service")]
+    name: String,
+    tags: Option<Vec<String>>,
+    address: String,
+    port: u16,
+    weights: Option<Weights>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Weights {
+    passing: u64,
+    warning: u64,
+}
+
+#[derive(Deserialize)]
+struct Check {
+    #[serde(rename = "CheckID")]
+    id: String,
+    #[serde(rename = "Status")]
+    status: String,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct NodeServices {
+    node: Node,
+    services: BTreeMap<String, Service>,
+}
+
+struct Client<'a> {
+    endpoint: &'a Endpoint,
+    spec: &'a DiscoverySourceSpec,
+    /// The index of the last response, or 0 to get a response at once.
+    index: u64,
+    /// The nodes that last had a ready instance.
+    nodes: BTreeSet<String>,
+    is_empty: bool,
+}
+
+pub(super) async fn watch(
+    endpoint: &Endpoint,
+    spec: &DiscoverySourceSpec,
+    query: &Query,
+    outlet: &Outlet,
+) -> Infallible {
+    let mut client = Client { endpoint, spec, index: 0, nodes: BTreeSet::new(), is_empty: false };
+    loop {
+        let result = match query {
+            Some((service, tags)) => client.instances(service, tags).await,
+            None => client.catalog().await,
+        };
+        let pause = if result.is_ok() { QUERY_PAUSE } else { RETRY_PAUSE };
+        outlet.send(result);
+        sleep(pause).await;
+    }
+}
+
+impl Client<'_> {
+    async fn catalog(&mut self) -> Result<Listing, Message> {
+        let all: BTreeMap<String, IgnoredAny> =
+            self.blocking("/v1/catalog/services?", WAIT).await?;
+        Ok(Listing { available: all.into_keys().collect(), ..Listing::default() })
+    }
+
+    async fn instances(&mut self, service: &str, tags: &[String]) -> Result<Listing, Message> {
+        let tags: Vec<_> = tags.iter().map(|it| format!("tag={}&", encoded(it))).collect();
+        let target = format!("/v1/health/service/{}?{}", encoded(service), tags.concat());
+        let wait = if self.is_empty { WAIT_WHILE_EMPTY } else { WAIT };
+        let mut entries: Vec<Entry> = self.blocking(&target, wait).await?;
+        let ready = entries.iter().filter(|it| it.condition().0 == Condition::Ready);
+        let nodes: BTreeSet<_> =
+            ready.map(|it| it.node.name.clone()).take(NODE_MAX_COUNT).collect();
+        self.is_empty = nodes.is_empty() && !self.nodes.is_empty();
+        // Consul ignores the case of a service's name.
+        entries.iter_mut().for_each(|it| service.clone_into(&mut it.service.name));
+        if self.is_empty {
+            entries.extend(self.neighbors().await);
+        } else {
+            self.nodes = nodes;
+        }
+        let allows_loopback = self.spec.allow_loopback;
+        let instances = stream::iter(entries).map(|it| it.into_instance(allows_loopback));
+        Ok(Listing {
+            instances: instances.buffered(NODE_MAX_COUNT).collect().await,
+            ..Listing::default()
+        })
+    }
+
+    /// Everything that is registered on the nodes of the last members, as entries of no service.
+    async fn neighbors(&self) -> Vec<Entry> {
+        let mut entries = Vec::new();
+        for name in &self.nodes {
+            let target = format!("/v1/catalog/node/{}?{}", encoded(name), self.datacenter());
+            let found = self.endpoint.get::<Option<NodeServices>>(&target, Duration::ZERO).await;
+            let Ok((found, _)) = found else { break };
+            for NodeServices { node, services } in found.into_iter() {
+                let entry = |it| Entry {
+                    node: node.clone(),
+                    service: Service { name: String::new(), ..it },
+                    checks: None,
+                };
+                entries.extend(services.into_values().map(entry));
+            }
+        }
+        entries
+    }
+
+    fn datacenter(&self) -> String {
+        self.spec.datacenter.as_ref().map(|it| format!("dc={}&", encoded(it))).unwrap_or_default()
+    }
+
+    /// Gets `target` when it has changed, or after `wait`. The target ends with `?` or `&`.
+    async fn blocking<T: DeserializeOwned + Send + 'static>(
+        &mut self,
+        target: &str,
+        wait: Duration,
+    ) -> Result<T, Message> {
+        let before = std::mem::take(&mut self.index);
+        let target =
+            format!("{target}{}index={before}&wait={}s", self.datacenter(), wait.as_secs());
+        let (value, headers) =
+            self.endpoint.get(&target, if before == 0 { Duration::ZERO } else { wait }).await?;
+        let index =
+            headers.get("x-consul-index").and_then(|it| it.to_str().ok()?.parse::<u64>().ok());
+        let index = index.ok_or_else(|| {
+            message!(
+                "discovery.unexpected_response",
+                "the response is not what this type of source sends; check type and url"
+            )
+        })?;
+        // The index goes back when Consul is restored from a snapshot.
+        self.index = if index < before { 0 } else { index.max(1) };
+        Ok(value)
+    }
+}
+
+impl Entry {
+    /// Its condition and weight. As in Consul's DNS, a warning only changes the weight.
+    fn condition(&self) -> (Condition, u16) {
+        let checks = || self.checks.iter().flatten();
+        let weights = self.service.weights.as_ref();
+        let weight = match checks().any(|it| it.status == "warning") {
+            true => weights.map_or(1, |it| it.warning),
+            false => weights.map_or(1, |it| it.passing),
+        };
+        let condition = if checks()
+            .any(|it| it.id == "_node_maintenance" || it.id.starts_with("_service_maintenance:"))
+        {
+            Condition::Maintenance
+        } else if weight == 0 || checks().any(|it| it.status == "critical") {
+            Condition::NotReady
+        } else {
+            Condition::Ready
+        };
+        (condition, u16::try_from(weight).unwrap_or(u16::MAX))
+    }
+
+    async fn into_instance(self, allows_loopback: bool) -> Instance {
+        let (condition, weight) = self.condition();
+        let Self { node, service, .. } = self;
+        let host = if service.address.is_empty() { &node.address } else { &service.address };
+        let location = match resolve(host).await {
+            Ok(ip)
+                if is_remote(ip) && !ip.is_multicast() || ip.is_loopback() && allows_loopback =>
+            {
+                Location::Shared(ip)
+            }
+            Ok(address) => Location::Unknown(message!(
+                "discovery.local_address",
+                "{address} is not the address of another machine; for a loopback address, set allow_loopback in the source",
+                address
+            )),
+            Err(why) => Location::Unknown(why),
+        };
+        Instance {
+            name: instance_name(&service.id, &node.name),
+            service: service.name,
+            tags: service.tags.unwrap_or_default(),
+            condition,
+            weight,
+            location,
+            port: Some(service.port),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    async fn instance(address: &str, check: Value) -> Instance {
+        let service = json!({ "ID": "a/1", "Service": "a", "Address": address, "Port": 80, "Weights": { "Passing": 5, "Warning": 2 } });
+        let entry = json!({ "Node": { "Node": "n", "Address": "10.0.0.1" }, "Service": service, "Checks": [check] });
+        serde_json::from_value::<Entry>(entry).unwrap().into_instance(false).await
+    }
+
+    #[tokio::test]
+    async fn checks_decide_the_condition_and_the_weight() {
+        for (id, status, expected) in [
+            ("http", "passing", (Condition::Ready, 5)),
+            ("http", "warning", (Condition::Ready, 2)),
+            ("serfHealth", "critical", (Condition::NotReady, 5)),
+            ("_service_maintenance:a/1", "critical", (Condition::Maintenance, 5)),
+        ] {
+            let found = instance("", json!({ "CheckID": id, "Status": status })).await;
+            assert_eq!((found.condition, found.weight), expected, "{id}");
+            assert_eq!(
+                format!("{}@{}", found.name, found.address(None).unwrap()),
+                "a_1.n@10.0.0.1:80"
+            );
+        }
+    }
+
+    #[tokio::test]
+    async fn a_registration_cannot_point_at_the_node_itself() {
+        for address in ["127.0.0.1", "::ffff:127.0.0.1", "0.0.0.0", "fe80::1"] {
+            let found = instance(address, json!({ "CheckID": "http", "Status": "passing" })).await;
+            assert!(found.address(None).is_err(), "{address}");
+        }
+    }
+}

@@ -1,0 +1,148 @@
+//! Watches Docker or Podman. Each event leads to a new list of all containers, so a missed event loses nothing.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use ballast_model::{DiscoverySourceSpec, Message, Resource};
+use http_body_util::BodyExt;
+use serde_json::Value;
+use tokio::sync::Notify;
+use tokio::time::{sleep, timeout};
+
+use super::endpoint::{Endpoint, encoded};
+use super::{Outlet, QUERY_PAUSE, RETRY_PAUSE};
+use crate::listing::Listing;
+
+mod container;
+
+use container::Container;
+
+/// The longest time between two lists. This finds an engine that hangs.
+const LIST_INTERVAL: Duration = Duration::from_secs(5);
+/// How long a container that was asked to stop, and is still running, gets no new clients.
+const STOP_TIME: Duration = Duration::from_secs(120);
+/// SIGINT, SIGQUIT, SIGKILL, SIGTERM, and SIGWINCH, which stops Apache.
+const STOP_SIGNALS: [&str; 5] = ["2", "3", "9", "15", "28"];
+const STOPPING_MAX_COUNT: usize = 4_096;
+const EVENT_MAX_BYTES: usize = 1 << 20;
+
+/// What the events have shown.
+#[derive(Default)]
+struct Events {
+    changed: Notify,
+    /// When each container was asked to stop, by its ID. Docker lists it as running until it has exited.
+    stopping: Mutex<BTreeMap<String, Instant>>,
+}
+
+pub(super) async fn watch(
+    endpoint: &Endpoint,
+    source: &Resource<DiscoverySourceSpec>,
+    outlet: &Outlet,
+) -> Infallible {
+    let events = Events::default();
+    let follow = async {
+        loop {
+            // Where a proxy refuses the stream, this loop causes a list at every attempt.
+            events.follow(endpoint).await;
+            sleep(RETRY_PAUSE).await;
+        }
+    };
+    let list = async {
+        loop {
+            let result = list(endpoint, source, &events).await;
+            let pause = if result.is_ok() { LIST_INTERVAL } else { RETRY_PAUSE };
+            outlet.send(result);
+            sleep(QUERY_PAUSE).await;
+            let _elapsed = timeout(pause, events.changed.notified()).await;
+        }
+    };
+    // Neither ends.
+    tokio::select! {
+        never = follow => never,
+        never = list => never,
+    }
+}
+
+async fn list(
+    endpoint: &Endpoint,
+    source: &Resource<DiscoverySourceSpec>,
+    events: &Events,
+) -> Result<Listing, Message> {
+    let (all, _) =
+        endpoint.get::<Vec<Container>>("/containers/json?all=true", Duration::ZERO).await?;
+    // Podman's list does not show the health. A container that has just started is in this second list.
+    let target =
+        format!("/containers/json?filters={}", encoded(r#"{"health":["starting","unhealthy"]}"#));
+    let (unhealthy, _) = endpoint.get::<Vec<Container>>(&target, Duration::ZERO).await?;
+    let host = endpoint.host_address().await?;
+    let mut stopping = events.stopping.lock().unwrap_or_else(PoisonError::into_inner);
+    stopping.retain(|_, at| at.elapsed() < STOP_TIME);
+    let mut listing = Listing::default();
+    for container in all {
+        let is_fit = !stopping.contains_key(&container.id)
+            && unhealthy.iter().all(|it| it.id != container.id);
+        container.add_to(&mut listing, source, host, is_fit);
+    }
+    Ok(listing)
+}
+
+impl Events {
+    /// Reads the stream of events until it ends.
+    async fn follow(&self, endpoint: &Endpoint) -> Option<()> {
+        let target = format!("/events?filters={}", encoded(r#"{"type":["container","network"]}"#));
+        let opened = timeout(LIST_INTERVAL, endpoint.open(&target)).await;
+        self.changed.notify_one();
+        let ((mut response, _connection), mut pending) = (opened.ok()?.ok()?, Vec::new());
+        while pending.len() < EVENT_MAX_BYTES {
+            // A connection that has died without a trace is replaced.
+            let frame =
+                timeout(LIST_INTERVAL * 12, response.body_mut().frame()).await.ok()??.ok()?;
+            pending.extend_from_slice(frame.data_ref()?);
+            while let Some(end) = pending.iter().position(|it| *it == b'\n') {
+                self.note(&serde_json::from_slice(&pending[..end]).unwrap_or_default());
+                pending.drain(..=end);
+            }
+        }
+        None
+    }
+
+    fn note(&self, event: &Value) {
+        let (action, actor) = (event["Action"].as_str().unwrap_or_default(), &event["Actor"]);
+        let id: String = actor["ID"].as_str().unwrap_or_default().chars().take(64).collect();
+        let is_stop =
+            actor["Attributes"]["signal"].as_str().is_some_and(|it| STOP_SIGNALS.contains(&it));
+        let mut stopping = self.stopping.lock().unwrap_or_else(PoisonError::into_inner);
+        match action {
+            "kill" if is_stop && stopping.len() < STOPPING_MAX_COUNT => {
+                stopping.insert(id, Instant::now());
+            }
+            "start" | "destroy" => {
+                stopping.remove(&id);
+            }
+            // Every health check causes these.
+            _ if action.starts_with("exec") => return,
+            _ => {}
+        }
+        self.changed.notify_one();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_a_stop_signal_takes_a_running_container_out() {
+        let events = Events::default();
+        for (action, signal, count) in
+            [("kill", "1", 0), ("kill", "15", 1), ("die", "", 1), ("start", "", 0)]
+        {
+            events.note(&json!({ "Action": action, "Actor": { "ID": "a", "Attributes": { "signal": signal } } }));
+            assert_eq!(events.stopping.lock().unwrap().len(), count, "{action} {signal}");
+        }
+    }
+}

@@ -1,0 +1,61 @@
+//! Keeps the members in the state directory, so that a node that restarts while a source is down still has them.
+
+use std::collections::BTreeMap;
+use std::io::{self, Write};
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use ballast_balance::{DiscoveredMap, DiscoveredMember};
+use tokio::sync::watch;
+use tokio::task::spawn_blocking;
+
+const NAME: &str = "discovered-members.json";
+
+/// By pool and service: the name, address and weight of each instance.
+type Document = BTreeMap<String, BTreeMap<String, Vec<(String, SocketAddr, u16)>>>;
+
+/// A file that cannot be read counts as empty.
+pub(crate) fn load(state_dir: &Path) -> DiscoveredMap {
+    let bytes = std::fs::read(state_dir.join(NAME)).unwrap_or_default();
+    let document: Document = serde_json::from_slice(&bytes).unwrap_or_default();
+    let member = |(instance, address, weight)| DiscoveredMember {
+        instance,
+        address,
+        weight,
+        is_leaving: false,
+    };
+    let pools = document.into_iter().map(|(pool, services)| {
+        let services =
+            services.into_iter().map(|(key, all)| (key, all.into_iter().map(member).collect()));
+        (pool, Arc::new(services.collect()))
+    });
+    Arc::new(pools.collect())
+}
+
+/// Writes the members whenever they change.
+pub(crate) async fn keep(state_dir: PathBuf, mut members: watch::Receiver<DiscoveredMap>) {
+    while members.changed().await.is_ok() {
+        let (pools, state_dir) = (Arc::clone(&members.borrow_and_update()), state_dir.clone());
+        let written = spawn_blocking(move || write(&state_dir, &pools)).await;
+        if let Err(error) = written.unwrap_or_else(|error| Err(io::Error::other(error))) {
+            tracing::warn!(%error, "cannot store the discovered members");
+        }
+    }
+}
+
+fn write(state_dir: &Path, pools: &DiscoveredMap) -> io::Result<()> {
+    let mut document = Document::new();
+    for (pool, services) in pools.iter() {
+        for (key, members) in services.iter() {
+            let present = members.iter().filter(|it| !it.is_leaving);
+            let present = present.map(|it| (it.instance.clone(), it.address, it.weight));
+            document.entry(pool.clone()).or_default().insert(key.clone(), present.collect());
+        }
+    }
+    let mut file = tempfile::NamedTempFile::new_in(state_dir)?;
+    file.write_all(&serde_json::to_vec(&document)?)?;
+    file.as_file().sync_data()?;
+    file.persist(state_dir.join(NAME))?;
+    Ok(())
+}

@@ -1,0 +1,264 @@
+//! Runs the feeds that the configuration needs, and publishes the members of each pool.
+//!
+//! Invariant: nothing here needs a quorum, and a feed that fails changes no member.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Instant;
+
+use ballast_balance::{DiscoveredMap, PoolDiscovered};
+use ballast_model::discovery::DiscoveryStatus;
+use ballast_model::{Config, Message, PoolService, Snapshot};
+use ballast_raft_store::ClusterKey;
+use tokio::sync::{Notify, watch};
+use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::sleep_until;
+
+use crate::members::Members;
+use crate::sources::{Latest, Outlet, Query, Source};
+use crate::stored;
+
+/// Most names of services in a status.
+const AVAILABLE_MAX_COUNT: usize = 256;
+
+/// Watches the discovery sources for a traffic node.
+pub struct Watcher {
+    snapshot: watch::Sender<Arc<Snapshot>>,
+    members: watch::Receiver<DiscoveredMap>,
+    report: watch::Receiver<Report>,
+    task: AbortHandle,
+}
+
+#[derive(Default)]
+struct Report {
+    sources: Vec<DiscoveryStatus>,
+    has_queried_all: bool,
+}
+
+/// The name of a source, and a query to it.
+type FeedKey = (String, Query);
+
+struct Feed {
+    source: Source,
+    latest: watch::Receiver<Latest>,
+    has_failed: bool,
+    /// Dropping it ends the feed.
+    _task: JoinSet<Infallible>,
+}
+
+/// One service of one pool.
+struct Entry {
+    service: PoolService,
+    feed: FeedKey,
+    /// None until there is a result, unless the previous process had members.
+    members: Option<Members>,
+    is_new: bool,
+}
+
+struct Task {
+    keys: ClusterKey,
+    wake: Arc<Notify>,
+    feeds: BTreeMap<FeedKey, Feed>,
+    /// By pool and [`PoolService::key`].
+    entries: BTreeMap<(String, String), Entry>,
+    members: watch::Sender<DiscoveredMap>,
+    report: watch::Sender<Report>,
+}
+
+impl Watcher {
+    /// Starts with the members that are stored in `state_dir`. No source is queried before [`Watcher::apply`].
+    pub fn start(keys: ClusterKey, state_dir: &Path) -> Self {
+        let (snapshot, snapshots) = watch::channel(Arc::default());
+        let (sender, members) = watch::channel(stored::load(state_dir));
+        let (reporter, report) = watch::channel(Report::default());
+        let (feeds, entries, wake) = Default::default();
+        let task = Task { keys, wake, feeds, entries, members: sender, report: reporter };
+        let keep = stored::keep(state_dir.to_owned(), members.clone());
+        let task = tokio::spawn(async { tokio::join!(task.run(snapshots), keep) }).abort_handle();
+        Self { snapshot, members, report, task }
+    }
+
+    /// Watches the sources and services of `snapshot` from now on.
+    pub fn apply(&self, snapshot: &Arc<Snapshot>) {
+        self.snapshot.send_replace(Arc::clone(snapshot));
+    }
+
+    /// The discovered members of all pools.
+    pub fn members(&self) -> watch::Receiver<DiscoveredMap> {
+        self.members.clone()
+    }
+
+    /// Whether every query of the first configuration has succeeded or failed.
+    pub fn has_queried_all(&self) -> bool {
+        self.report.borrow().has_queried_all
+    }
+
+    /// Ends all queries.
+    pub fn stop(&self) {
+        self.task.abort();
+    }
+
+    pub(crate) fn statuses(&self) -> Vec<DiscoveryStatus> {
+        self.report.borrow().sources.clone()
+    }
+}
+
+impl Task {
+    async fn run(mut self, mut snapshots: watch::Receiver<Arc<Snapshot>>) {
+        let mut expires_at = None::<Instant>;
+        loop {
+            let expiry = sleep_until(expires_at.unwrap_or_else(Instant::now).into());
+            // Cancel-safe: all branches only wait.
+            tokio::select! {
+                changed = snapshots.changed() => {
+                    if changed.is_err() {
+                        return;
+                    }
+                    let snapshot = Arc::clone(&snapshots.borrow_and_update());
+                    self.follow(&snapshot.state.config);
+                }
+                () = self.wake.notified() => {}
+                () = expiry, if expires_at.is_some() => {}
+            }
+            expires_at = self.update(Instant::now());
+            self.publish_members();
+            self.publish_report();
+        }
+    }
+
+    /// Starts and stops feeds. A service keeps its members when its source is edited.
+    fn follow(&mut self, config: &Config) {
+        let sources = config.discovery_sources.iter().map(|it| {
+            let certificate =
+                it.spec.client_certificate.as_ref().and_then(|name| config.certificates.get(name));
+            (&it.name, Source { resource: Arc::clone(it), certificate: certificate.cloned() })
+        });
+        let sources: BTreeMap<_, _> = sources.collect();
+        let mut wanted: BTreeMap<_, _> =
+            sources.iter().map(|(name, it)| (((*name).clone(), None), it)).collect();
+        let (mut entries, published) =
+            (std::mem::take(&mut self.entries), Arc::clone(&self.members.borrow()));
+        for pool in config.pools.iter() {
+            for service in &pool.spec.services {
+                let Some(source) = sources.get(&service.source) else { continue };
+                let (key, feed) = (
+                    (pool.name.clone(), service.key()),
+                    (service.source.clone(), source.query_for(service)),
+                );
+                let stored =
+                    || published.get(&key.0)?.get(&key.1).cloned().map(Members::remembered);
+                let members = entries.remove(&key).map_or_else(stored, |it| it.members);
+                wanted.insert(feed.clone(), source);
+                self.entries
+                    .insert(key, Entry { service: service.clone(), feed, members, is_new: true });
+            }
+        }
+        self.feeds.retain(|key, feed| wanted.get(key).is_some_and(|it| it.is_same(&feed.source)));
+        for (key, source) in wanted {
+            self.feeds.entry(key).or_insert_with_key(|(_, query)| {
+                let ((sender, latest), mut task) = (watch::channel(None), JoinSet::new());
+                let outlet = Outlet { latest: sender, wake: Arc::clone(&self.wake) };
+                task.spawn(source.clone().feed(query.clone(), self.keys.clone(), outlet));
+                Feed { source: source.clone(), latest, has_failed: false, _task: task }
+            });
+        }
+    }
+
+    /// Applies the new results. Returns when the next drain ends.
+    fn update(&mut self, now: Instant) -> Option<Instant> {
+        let results = self.feeds.iter_mut().map(|(key, feed)| (key, feed.take(key)));
+        let results: BTreeMap<_, _> = results.collect();
+        for entry in self.entries.values_mut() {
+            let Some((Some(result), is_changed)) = results.get(&entry.feed) else { continue };
+            let members = entry.members.get_or_insert_default();
+            if let Ok(listing) = result
+                && (std::mem::take(&mut entry.is_new) || *is_changed)
+            {
+                members.update(&entry.service, listing, now);
+            }
+        }
+        self.entries.values_mut().filter_map(|it| it.members.as_mut()?.expire(now)).min()
+    }
+
+    /// A pool whose members are unchanged keeps its `Arc`, so that it is not compiled again.
+    fn publish_members(&self) {
+        let mut pools = BTreeMap::<&String, PoolDiscovered>::new();
+        for ((pool, key), entry) in &self.entries {
+            if let Some(members) = &entry.members {
+                pools.entry(pool).or_default().insert(key.clone(), members.all());
+            }
+        }
+        self.members.send_if_modified(|published| {
+            let mut is_changed = published.len() != pools.len();
+            let pools = pools.into_iter().map(|(pool, services)| {
+                let same = published.get(pool).filter(|it| ***it == services).cloned();
+                if same.is_none() {
+                    let count = services.values().flatten().filter(|it| !it.is_leaving).count();
+                    tracing::info!(pool, members = count, "discovered members changed");
+                    is_changed = true;
+                }
+                (pool.clone(), same.unwrap_or_else(|| Arc::new(services)))
+            });
+            *published = Arc::new(pools.collect());
+            is_changed
+        });
+    }
+
+    fn publish_report(&self) {
+        let (mut sources, mut is_waiting) = (BTreeMap::new(), false);
+        for ((name, _), feed) in &self.feeds {
+            let new = || DiscoveryStatus {
+                name: name.clone(),
+                is_connected: true,
+                ..DiscoveryStatus::default()
+            };
+            let status = sources.entry(name).or_insert_with(new);
+            match &*feed.latest.borrow() {
+                Some(Ok(listing)) => {
+                    status
+                        .available
+                        .extend(listing.available.iter().take(AVAILABLE_MAX_COUNT).cloned());
+                    status.sites.extend(listing.claims.iter().cloned());
+                }
+                Some(Err(Message { text, key, .. })) => {
+                    (status.is_connected, status.error, status.error_key) =
+                        (false, Some(text.clone()), key.clone());
+                }
+                None => (status.is_connected, is_waiting) = (false, true),
+            }
+        }
+        for ((pool, key), entry) in &self.entries {
+            if let Some((status, members)) =
+                sources.get_mut(&entry.feed.0).zip(entry.members.as_ref())
+            {
+                status.services.push(members.status(pool, key));
+            }
+        }
+        let sources = sources.into_values().collect();
+        self.report.send_modify(|it| {
+            *it = Report { sources, has_queried_all: it.has_queried_all || !is_waiting }
+        });
+    }
+}
+
+impl Feed {
+    /// The latest result, and whether it is new. Logs a failure and a recovery once.
+    fn take(&mut self, (source, query): &FeedKey) -> (Latest, bool) {
+        let latest = self.latest.borrow_and_update();
+        let (service, error) =
+            (query.as_ref().map(|it| &it.0), latest.as_ref().and_then(|it| it.as_ref().err()));
+        match (std::mem::replace(&mut self.has_failed, error.is_some()), error) {
+            (false, Some(error)) => tracing::warn!(
+                source,
+                service,
+                error = error.text,
+                "cannot read a discovery source"
+            ),
+            (true, None) => tracing::info!(source, service, "a discovery source has recovered"),
+            _ => {}
+        }
+        (latest.clone(), latest.has_changed())
+    }
+}

@@ -1,0 +1,243 @@
+//! Service discovery against a real Consul and a real Podman.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use ballast_model::{AdminState, NodeRole, SiteSpec};
+use ballast_test_support::peers::consul::{Consul, TOKEN};
+use ballast_test_support::peers::podman::Podman;
+use ballast_test_support::{Cluster, Lab, Load, LoadOptions, NodeOptions, Origin, wait_for};
+use serde_json::{Value, json};
+
+const LIMIT: Duration = Duration::from_secs(60);
+
+/// A pair whose virtual server `http` has the site `shop.test` or only what labels create.
+struct Pair {
+    cluster: Cluster,
+    port: u16,
+    file: Value,
+}
+
+impl Pair {
+    async fn start(lab: &Lab, source: Value) -> Result<Self> {
+        let plan = ["lb1", "lb2"].map(|name| (name, NodeOptions::new(NodeRole::Traffic)));
+        let cluster = Cluster::form(lab, &plan, |_| ()).await?;
+        cluster.use_node(0).await?;
+        let port = cluster.nodes[0].host().free_port()?;
+        let server = json!({ "protocol": "http", "addresses": ["0.0.0.0"], "ports": [port], "sites_only": true });
+        let mut file = json!({
+            "virtual_servers": [{ "name": "http", "spec": server }],
+            "discovery_sources": [{ "name": "src", "spec": source }],
+        });
+        if source.get("sites").is_none() {
+            let site =
+                json!({ "domains": ["shop.test"], "virtual_servers": ["http"], "pool": "shop" });
+            file["sites"] = json!([{ "name": "shop", "spec": site }]);
+            file["pools"] = json!([{ "name": "shop", "spec": { "services": [{ "source": "src", "service": "shop" }] } }]);
+        }
+        cluster.apply(&file).await?;
+        Ok(Self { cluster, port, file })
+    }
+
+    async fn load(&self) -> Result<Load> {
+        let url = format!("http://{}/", self.cluster.nodes[0].host().socket(self.port));
+        let options = LoadOptions {
+            rate: Some(100.0),
+            host_name: Some("shop.test".into()),
+            ..LoadOptions::new(url)
+        };
+        Load::start(self.cluster.operator(), &options).await
+    }
+
+    /// Waits until these instances are the enabled members of `shop` on the first node.
+    async fn expect_members(&self, instances: &[&str]) -> Result<()> {
+        let what = format!("the members {instances:?}");
+        let waited = self.cluster.wait_for_status(&what, LIMIT, |status| {
+            let members = status.nodes[0].status.iter().flat_map(|it| &it.members);
+            let enabled =
+                members.filter(|it| it.pool == "shop" && it.admin_state == AdminState::Enabled);
+            let mut names: Vec<_> = enabled.filter_map(|it| it.member.split('.').next()).collect();
+            names.sort_unstable();
+            names == instances
+        });
+        waited.await.map(drop)
+    }
+
+    async fn expect_problem(&self, code: &str, text: Option<&str>) -> Result<()> {
+        let what = format!("{code} to be {text:?}");
+        let waited = self.cluster.wait_for_status(&what, LIMIT, |status| {
+            let mut found = status.diagnostics.iter().filter(|it| it.code == code);
+            text.map_or(found.clone().count() == 0, |text| {
+                found.any(|it| it.message.contains(text))
+            })
+        });
+        waited.await.map(drop)
+    }
+
+    async fn ctl(&self, words: &str) -> Result<String> {
+        self.cluster.ctl().run(words.split(' ')).await
+    }
+}
+
+async fn expect_no_loss(mut load: Load) -> Result<()> {
+    load.wait_for_requests(100).await?;
+    let report = load.stop().await?;
+    ensure!(report.failed_count() == 0, "{report:?}");
+    Ok(())
+}
+
+async fn register(consul: &Consul, service: &str, id: &str, at: SocketAddr) -> Result<()> {
+    let body = json!({ "ID": id, "Name": service, "Address": at.ip(), "Port": at.port() });
+    consul.put("agent/service/register", &body).await
+}
+
+async fn deregister(consul: &Consul, id: &str) -> Result<()> {
+    consul.put(&format!("agent/service/deregister/{id}"), &Value::Null).await
+}
+
+/// The instances `a` and `b` are registered, and `c` and `d` are only running.
+async fn with_consul(lab: &Lab) -> Result<(Pair, Consul, Vec<Origin>)> {
+    let (consul, mut origins) = (Consul::start(&lab.host("consul", 40)?).await?, Vec::new());
+    for (name, last) in ["a", "b", "c", "d"].into_iter().zip(21..) {
+        origins.push(Origin::start(&lab.host(name, last)?).await?);
+    }
+    for origin in &origins[..2] {
+        register(&consul, "shop", origin.name(), origin.http()).await?;
+    }
+    let source = json!({ "type": "consul", "url": consul.url(), "acl_token": TOKEN, "allow_loopback": true });
+    let pair = Pair::start(lab, source).await?;
+    pair.expect_members(&["a", "b"]).await?;
+    Ok((pair, consul, origins))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Consul; run `cargo xtask discovery`"]
+async fn no_request_is_lost_when_consul_restarts_or_all_its_instances_are_replaced() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let (mut pair, mut consul, mut origins) = with_consul(&lab).await?;
+    let load = pair.load().await?;
+    consul.process.kill()?;
+    pair.expect_problem("discovery_failing", Some("cannot connect")).await?;
+    pair.cluster.nodes[0].upgrade(LIMIT).await?;
+    consul.resume().await?;
+    pair.expect_problem("discovery_failing", None).await?;
+
+    pair.cluster.nodes[1].sigkill()?;
+    for (old, new, expected) in [(0, 2, ["b", "c"]), (1, 3, ["c", "d"])] {
+        register(&consul, "shop", origins[new].name(), origins[new].http()).await?;
+        deregister(&consul, origins[old].name()).await?;
+        pair.expect_members(&expected).await.context("without a quorum")?;
+        origins[old].kill()?;
+        origins[new].wait_for_requests(10, LIMIT).await?;
+    }
+    expect_no_loss(load).await?;
+
+    consul.process.sigstop()?;
+    pair.expect_problem("discovery_failing", Some("no complete response")).await?;
+    pair.cluster.nodes[0].restart(LIMIT).await?;
+    pair.expect_members(&["c", "d"]).await?;
+    expect_no_loss(pair.load().await?).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Consul; run `cargo xtask discovery`"]
+async fn consul_instances_can_be_drained_and_the_last_ones_are_kept() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let (pair, consul, origins) = with_consul(&lab).await?;
+    let load = pair.load().await?;
+    pair.ctl("member drain shop a --wait").await?;
+    let error =
+        pair.ctl("member drain shop b").await.err().context("the last member was drained")?;
+    ensure!(format!("{error:#}").contains("would have no healthy member"), "{error:#}");
+    ensure!(!pair.cluster.apply(&pair.file).await?.applied, "the file has changed nothing");
+    let exported = pair.ctl("export").await?;
+    ensure!(!exported.contains(TOKEN) && !exported.contains("discovered_states"), "{exported}");
+    deregister(&consul, "a").await?;
+    register(&consul, "shop", "a", origins[2].http()).await?;
+    register(&consul, "shop", "d", origins[3].http()).await?;
+    pair.expect_members(&["b", "d"]).await.context("a stays drained at its new address")?;
+    pair.ctl("member enable shop a --wait").await?;
+    consul.put("agent/service/maintenance/d?enable=true", &Value::Null).await?;
+    pair.expect_members(&["a", "b"]).await?;
+
+    let mut file = pair.file.clone();
+    file["discovery_sources"][0]["spec"]["acl_token"] = "".into();
+    pair.cluster.apply(&file).await?;
+    pair.expect_problem("discovery_empty", Some("the last 2 known addresses remain")).await?;
+    expect_no_loss(load).await?;
+    pair.cluster.apply(&pair.file).await?;
+    pair.expect_problem("discovery_empty", None).await?;
+
+    deregister(&consul, "a").await?;
+    pair.expect_members(&["b"]).await?;
+    deregister(&consul, "b").await?;
+    pair.expect_problem("discovery_empty", Some("the last known address remains")).await?;
+    register(&consul, "payroll", "p", origins[1].http()).await?;
+    pair.expect_members(&[]).await.context("another service has the port")
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Podman and root; run `cargo xtask discovery`"]
+async fn no_request_is_lost_when_podman_restarts_or_all_its_containers_are_replaced() -> Result<()>
+{
+    let lab = Lab::loopback()?;
+    let mut podman = Podman::start(&lab.host("podman", 40)?)?;
+    let pair = Pair::start(&lab, json!({ "type": "docker", "url": podman.url() })).await?;
+    let label = "--label=ballast.service=shop";
+    podman.run_origin("other", &[]).await?;
+    for name in ["a", "b"] {
+        podman.run_origin(name, &[label]).await?;
+    }
+    pair.expect_members(&["a", "b"]).await?;
+    let load = pair.load().await?;
+    podman.service.take().context("it runs")?.kill()?;
+    pair.expect_problem("discovery_failing", Some("cannot connect")).await?;
+    podman.resume()?;
+    pair.expect_problem("discovery_failing", None).await?;
+
+    podman.run_origin("c", &[label, "--health-cmd=true", "--health-interval=disable"]).await?;
+    podman.run_origin("d", &[label]).await?;
+    pair.expect_members(&["a", "b", "d"]).await.context("c has not passed its health check")?;
+    podman.run("stop --time=1 a").await?;
+    podman.run("healthcheck run c").await?;
+    pair.expect_members(&["b", "c", "d"]).await?;
+    podman.run("rm --force --time=1 a b").await?;
+    pair.expect_members(&["c", "d"]).await?;
+    expect_no_loss(load).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Podman and root; run `cargo xtask discovery`"]
+async fn labels_create_a_site_within_the_allowed_domains() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let podman = Podman::start(&lab.host("podman", 40)?)?;
+    let sites = json!({ "domains": ["*.test"], "virtual_servers": ["http"], "delete_after_s": 1 });
+    let pair =
+        Pair::start(&lab, json!({ "type": "docker", "url": podman.url(), "sites": sites })).await?;
+    podman
+        .run_origin(
+            "a",
+            &["--label=ballast.service=shop", "--label=ballast.domains=Shop.test, shop.example"],
+        )
+        .await?;
+    pair.expect_members(&["a"]).await?;
+    pair.expect_problem("discovery_site_refused", Some("shop.example is not in")).await?;
+    let load = pair.load().await?;
+    podman
+        .run_origin("b", &["--label=ballast.service=blog", "--label=ballast.domains=shop.test"])
+        .await?;
+    pair.expect_problem("discovery_site_refused", Some("shop.test belongs to")).await?;
+    let file = pair.cluster.operator().dir()?.join("all.yaml");
+    std::fs::write(&file, pair.ctl("export").await?)?;
+    pair.ctl(&format!("apply --prune -f {}", file.display())).await?;
+    expect_no_loss(load).await?;
+    ensure!(pair.ctl("get discovery-source src").await?.contains("blog,shop"));
+
+    podman.run("rm --force --time=0 a").await?;
+    let client = pair.cluster.client();
+    wait_for("the domain to move", LIMIT, async || client.get::<SiteSpec>("blog").await.is_ok())
+        .await?;
+    ensure!(client.get::<SiteSpec>("shop").await.is_err(), "the site has outlived its container");
+    Ok(())
+}

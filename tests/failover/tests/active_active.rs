@@ -116,7 +116,17 @@ async fn a_node_that_is_reloaded_behind_a_new_firewall_gives_up_its_group() -> R
     world.cluster.nodes[0].upgrade(LIMIT).await?;
     ensure!(world.holders(addresses[1])? == [1], "the reload has made a second owner");
     world.wait_for_holder(addresses[0], 1).await?;
-    probes[0].wait_for_answers(20, LIMIT).await
+    probes[0].wait_for_answers(20, LIMIT).await?;
+
+    let rule = format!(
+        "add rule inet t c tcp dport != {PORT} accept; add rule inet t c meta l4proto != tcp accept"
+    );
+    nft(world.cluster.nodes[0].host(), &rule).await?;
+    let refuses = async || {
+        let error = world.cluster.client_of(1).fail_over(GROUPS[1].0, None).await.err();
+        error.is_some_and(|it| it.to_string().contains("--to node-1"))
+    };
+    wait_for("a refusal to move the other group to the closed port", LIMIT, refuses).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -155,7 +155,10 @@ async fn an_old_fault_of_the_standby_does_not_keep_a_group_on_a_dead_owner() -> 
     let (vip, probe) = serve_remote_client(&world).await?;
     let chain = "add table inet t; add chain inet t c { type filter hook input priority 0; }";
     let rule = format!("{chain}; add rule inet t c tcp dport {PORT} drop");
-    for (failing, next) in [(0, 1), (1, 0)] {
+    // The preferred node must fail last, because it would win between two degraded nodes anyway.
+    probe.wait_for_answers(100, LIMIT).await?;
+    world.cluster.client().fail_over("floating", None).await?;
+    for (failing, next) in [(1, 0), (0, 1)] {
         // The listeners are tested every 2 s.
         probe.wait_for_answers(100, LIMIT).await?;
         let host = world.cluster.nodes[failing].host();

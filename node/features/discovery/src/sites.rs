@@ -227,7 +227,7 @@ fn edits(config: &Config, name: &str, settings: &LabelSites, parts: &BTreeSet<Pa
     let domains: Vec<_> = parts.iter().filter_map(Part::domain).cloned().collect();
     let sources: Vec<_> = parts.iter().filter_map(Part::source).collect();
     if domains.is_empty() || sources.is_empty() {
-        // A site that was created anew would lack what someone has added, such as authentication.
+        // A site that was created again would lack what someone has added, such as authentication.
         let is_site_edited = site.is_some_and(|it| {
             it.spec
                 != managed_site(

@@ -90,13 +90,17 @@ pub(super) fn check(
     }
 }
 
-/// Refuses a move to a node whose listeners were unreachable. Nothing can show that they have recovered, so this check is only
-/// for a target that the operator has not named.
+/// Refuses a move to a node whose listeners were unreachable in any group, because a firewall rule usually covers all addresses.
+/// Nothing can show that they have recovered, so this check is only for a target that the operator has not named.
 pub(super) fn check_listeners(reports: &[NodeReport], planned: Planned) -> Answer<Planned> {
     let Planned { group, to, from, .. } = &planned;
     let target = reports.iter().find(|it| it.name == *to && from.is_some());
-    let mut causes =
-        target.and_then(|it| part(it, group)).into_iter().flat_map(|it| &it.diagnostics);
+    let groups = target
+        .into_iter()
+        .flat_map(|it| &it.status)
+        .flat_map(|it| &it.ha)
+        .flat_map(|it| &it.groups);
+    let mut causes = groups.flat_map(|it| &it.diagnostics);
     match causes.find(|it| matches!(it.read(), Some(Hindrance::ListenersWereUnreachable { .. }))) {
         Some(cause) => Err(ineligible(to, group, &cause.to_message())),
         None => Ok(planned),

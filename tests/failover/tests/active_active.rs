@@ -144,3 +144,52 @@ async fn a_node_that_receives_no_advertisements_gives_back_the_group_that_it_too
     world.wait_for_problem("takeover_waits", true).await?;
     world.wait_for_holder(address, 1).await
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_that_reaches_nothing_releases_the_addresses_that_another_has() -> Result<()> {
+    let world = active_active(Failback { enabled: true, delay_s: 0 }).await?;
+    let (address, any) = (world.address(GROUPS[0].1), std::net::Ipv4Addr::UNSPECIFIED);
+    let server = VirtualServerSpec::new(Protocol::Http, (any, PORT).into(), "web");
+    world
+        .cluster
+        .client()
+        .put(&Draft::new("web", server), &WriteOptions::new().wait_applied())
+        .await?;
+    world.wait_for_holder(address, 0).await?;
+    let probe = patient_client(&world.client, address).await?;
+    let host = world.cluster.nodes[0].host();
+    let chains = ["input", "output"].map(|it| {
+        format!("add chain inet t {it} {{ type filter hook {it} priority 0; policy drop; }}")
+    });
+    nft(host, &format!("add table inet t; {}", chains.join("; "))).await?;
+    let has_released = async || {
+        GROUPS.iter().all(|(_, last)| world.holders(world.address(*last)).is_ok_and(|it| it == [1]))
+    };
+    wait_for("one owner", LIMIT * 3, has_released).await?;
+    probe.wait_for_answers(100, LIMIT).await?;
+    world.expect_sole_holder(&[address.into()], 1).await?;
+    nft(host, "delete table inet t").await?;
+    world.wait_for_holder(address, 0).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_that_restarts_behind_a_firewall_takes_no_group() -> Result<()> {
+    let mut world = active_active(Failback { enabled: true, delay_s: 0 }).await?;
+    world.wait_for_holder(world.address(GROUPS[1].1), 1).await?;
+    world.cluster.nodes[1].sigterm(LIMIT).await?;
+    let node = &mut world.cluster.nodes[1];
+    let chain = "add table inet t; add chain inet t c { type filter hook input priority 0; }";
+    let rules = format!(
+        "add rule inet t c meta l4proto 112 drop; add rule inet t c tcp dport {} drop",
+        node.cluster_address().port()
+    );
+    nft(node.host(), &format!("{chain}; {rules}")).await?;
+    let logged_bytes = node.log().len();
+    node.start()?;
+    wait_for("the owner's report", LIMIT, async || {
+        node.log()[logged_bytes..].contains("no takeover")
+    })
+    .await?;
+    ensure!(!node.log()[logged_bytes..].contains("→ Active"), "it took a group");
+    Ok(())
+}

@@ -35,6 +35,8 @@ const CATCH_UP_SPREAD: Duration = Duration::from_secs(2);
 const JOIN_LIMIT: Duration = Duration::from_secs(30);
 /// How long an owner keeps a group after it is put in maintenance, so that the other nodes get its newest flows first.
 const SYNC_LEAD: Duration = Duration::from_millis(150);
+/// How long after its start a node waits for the first report of another that is running.
+const PEER_WAIT_LIMIT: Duration = Duration::from_secs(10);
 /// Longest time that a node holds itself down after its start.
 const HOLD_DOWN_LIMIT: Duration = Duration::from_secs(30);
 
@@ -177,6 +179,7 @@ pub(crate) fn judge_all(inner: &Inner) {
     // Before the eyes take their lock, which the comparison takes while it holds its own.
     let (unserved, needed) = (inner.serving_hindrances(), inner.needed_groups());
     let (abandoned, failback_extras) = (inner.abandoned_groups(), inner.failback_extras());
+    let withdrawn = inner.withdrawn_groups();
     let eyes = Eyes::open(inner, config, &published);
     let now_ms = now_ms();
     next.hold_down(snapshot.index, || inner.view.ready().and_then(|()| eyes.first_look(config)));
@@ -200,8 +203,19 @@ pub(crate) fn judge_all(inner: &Inner) {
         unserved,
         needed,
         abandoned,
+        withdrawn,
         failback_extras,
     };
+    let is_new = inner.inherited.get().is_none()
+        && next.began.is_some_and(|at| at.elapsed() < PEER_WAIT_LIMIT);
+    if is_new
+        && observed.owned.is_empty()
+        && let Some(node) = inner.awaited_peer()
+    {
+        observed
+            .held_down
+            .get_or_insert(format!("node {node} has not reported its traffic groups yet"));
+    }
     let doubtful = inner.inherited_groups().filter(|it| !observed.owned.contains(it));
     observed.abandoned.extend(doubtful.cloned());
     next.behind_at = observed.is_behind.then(Instant::now).or(before.behind_at);

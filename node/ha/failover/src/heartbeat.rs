@@ -114,7 +114,11 @@ fn millis(duration: Duration) -> u32 {
 
 /// The last report of each node.
 #[derive(Debug, Default)]
-pub(crate) struct Heard(BTreeMap<u64, LastReport>);
+pub(crate) struct Heard {
+    reports: BTreeMap<u64, LastReport>,
+    /// When a node last refused to report, and its ID.
+    refusal: Option<(Instant, u64)>,
+}
 
 #[derive(Debug)]
 struct LastReport {
@@ -179,6 +183,10 @@ async fn follow(inner: &Inner, store: &Store, id: u64) {
             Err(error) => Err(error),
         };
         if let Err(error) = ended {
+            if matches!(error, PeerError::Refused { status: 503, .. }) {
+                inner.heard.lock().unwrap_or_else(PoisonError::into_inner).refusal =
+                    Some((Instant::now(), id));
+            }
             tracing::debug!(id, %error, "heartbeat request to a peer failed");
             tokio::time::sleep(RETRY_PAUSE).await;
         }
@@ -296,7 +304,8 @@ impl Inner {
     /// The groups that this node owns only because the advertisements of the election's winner do not reach it.
     pub(crate) fn outranked_groups(&self) -> Vec<String> {
         let heard = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
-        let all = heard.0.values().filter(|it| it.is_fresh()).flat_map(|it| &it.outranks_since);
+        let all =
+            heard.reports.values().filter(|it| it.is_fresh()).flat_map(|it| &it.outranks_since);
         all.filter(|(_, since)| since.elapsed() >= RIVALRY_LIMIT).map(|it| it.0.clone()).collect()
     }
 
@@ -312,13 +321,15 @@ impl Inner {
                 groups.filter(|it| it.state == State::Active).map(|it| it.group.clone()).collect();
             let (at, interval_ms) = (Instant::now(), heartbeat.interval_ms);
             let mut heard = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
-            let before = heard.0.remove(&id).map(|it| it.outranks_since).unwrap_or_default();
+            let before = heard.reports.remove(&id).map(|it| it.outranks_since).unwrap_or_default();
             let outranked =
                 heartbeat.groups.iter().take(GROUP_MAX_COUNT).filter(|it| self.is_rival_of(it));
             let outranks_since = outranked
                 .map(|it| (it.group.clone(), before.get(&it.group).copied().unwrap_or(at)))
                 .collect();
-            heard.0.insert(id, LastReport { at, interval_ms, standby_for, owned, outranks_since });
+            heard
+                .reports
+                .insert(id, LastReport { at, interval_ms, standby_for, owned, outranks_since });
         }
         if heartbeat.groups.iter().take(GROUP_MAX_COUNT).any(|it| self.will_fail_back(it)) {
             self.view.sync_faster();
@@ -390,19 +401,27 @@ impl Inner {
     /// Whether the node with that ID reports.
     pub(crate) fn hears(&self, id: u64) -> bool {
         let heard = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
-        heard.0.get(&id).is_some_and(LastReport::is_fresh)
+        heard.reports.get(&id).is_some_and(LastReport::is_fresh)
     }
 
     /// The groups that the node with that ID has last reported as its own.
     pub(crate) fn groups_owned_by(&self, id: u64) -> BTreeSet<String> {
         let heard = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
-        heard.0.get(&id).map(|it| it.owned.clone()).unwrap_or_default()
+        heard.reports.get(&id).map(|it| it.owned.clone()).unwrap_or_default()
+    }
+
+    /// A node that is running but has not reported yet, as when a firewall delays its verification of this process. It may own
+    /// the groups whose advertisements the same firewall drops.
+    pub(crate) fn awaited_peer(&self) -> Option<String> {
+        let heard = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
+        let (at, id) = heard.refusal.filter(|(_, id)| !heard.reports.contains_key(id))?;
+        (at.elapsed() < 4 * RETRY_PAUSE).then(|| self.named(id))
     }
 
     /// Whether any other node reports.
     pub(crate) fn hears_any_node(&self) -> bool {
         let heard = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
-        heard.0.values().any(LastReport::is_fresh)
+        heard.reports.values().any(LastReport::is_fresh)
     }
 
     /// Whether there are other or dropped traffic nodes, and none of them reports that it could take the group over.
@@ -418,7 +437,7 @@ impl Inner {
     pub(crate) fn has_standby(&self, group: &str) -> bool {
         let peers = self.peer_ids();
         let heard = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut reports = peers.iter().filter_map(|id| heard.0.get(id));
+        let mut reports = peers.iter().filter_map(|id| heard.reports.get(id));
         reports.any(|report| report.is_fresh() && report.standby_for.contains(group))
     }
 
@@ -427,7 +446,7 @@ impl Inner {
         let heard = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
         let status = |id: u64| {
             let node = self.node_called(id).unwrap_or_else(|| format!("ID {id}"));
-            let Some(report) = heard.0.get(&id) else {
+            let Some(report) = heard.reports.get(&id) else {
                 return HeartbeatStatus { node, ..HeartbeatStatus::default() };
             };
             let before = report.at.elapsed();

@@ -93,6 +93,8 @@ pub(crate) struct Serving {
     yielded_to: BTreeMap<String, String>,
     /// The groups that it serves nobody of, while the other nodes cannot be asked.
     abandoned: BTreeSet<String>,
+    /// Those of them that it must not own, because another host has their addresses.
+    withdrawn: BTreeSet<String>,
     /// The groups that it leaves to a node in maintenance.
     relieved: BTreeSet<String>,
     /// By group: how the other teams fare while one team's pools fail here.
@@ -228,6 +230,11 @@ impl Inner {
         groups
     }
 
+    /// The groups whose clients this node would only take from another owner, which it cannot hear.
+    pub(crate) fn withdrawn_groups(&self) -> BTreeSet<String> {
+        self.serving().withdrawn.clone()
+    }
+
     /// The problems that the comparison has found, apart from those that a group's status shows.
     pub(crate) fn serving_problems(&self) -> Vec<Diagnostic> {
         let serving = self.serving();
@@ -277,6 +284,9 @@ pub(crate) async fn run(inner: Arc<Inner>) {
         peers::note_abandoned(&inner, &mut serving, config, now);
         serving.probe(&inner, (snapshot.index, config), now);
         serving.compare(&inner, (snapshot.index, config), now);
+        let Serving { withdrawn, duplicates, abandoned, .. } = &mut *serving;
+        withdrawn.extend(duplicates.groups().cloned());
+        withdrawn.retain(|it| abandoned.contains(it));
     }
 }
 

@@ -56,6 +56,8 @@ pub(crate) struct Observed {
     /// The groups that it serves nobody of, while the other nodes cannot be asked. They may all be degraded by presumption.
     /// Also those for which the previous process was degraded a moment ago.
     pub(crate) abandoned: BTreeSet<String>,
+    /// Those of them whose addresses another host has too, which may be a node that serves them.
+    pub(crate) withdrawn: BTreeSet<String>,
     /// By group: how much longer than configured it waits before a failback.
     pub(crate) failback_extras: BTreeMap<String, Duration>,
 }
@@ -177,6 +179,9 @@ pub(crate) fn judge(
     } else if let Forwarding::Dead(error) = &observed.data_plane {
         let why = Hindrance::NotForwarding { error: error.clone() };
         (Some(Unable::DataPlaneDead), Some(why))
+    } else if observed.withdrawn.contains(group) {
+        let error = "it reaches neither its pools nor another node, and another host has the group's addresses".to_owned();
+        (Some(Unable::DataPlaneDead), Some(Hindrance::NotRunnable { error }))
     } else if let Some(awaited) = observed.held_down.clone() {
         (Some(Unable::Starting), Some(Hindrance::NodeStarting { awaited }))
     } else {

@@ -66,6 +66,11 @@ impl Duplicates {
         })
     }
 
+    /// The groups that have a duplicate address.
+    pub(super) fn groups(&self) -> impl Iterator<Item = &String> {
+        self.confirmed().map(|(_, it)| &it.group)
+    }
+
     fn confirmed(&self) -> impl Iterator<Item = (&IpAddr, &Duplicate)> {
         self.0.iter().filter(|it| it.1.reply_count >= FALL_COUNT)
     }

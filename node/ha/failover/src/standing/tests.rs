@@ -32,6 +32,7 @@ fn well() -> Observed {
         unserved: BTreeMap::new(),
         needed: BTreeSet::new(),
         abandoned: BTreeSet::new(),
+        withdrawn: BTreeSet::new(),
         failback_extras: BTreeMap::new(),
     }
 }

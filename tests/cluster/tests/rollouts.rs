@@ -6,9 +6,10 @@ use anyhow::{Context, Result, ensure};
 use ballast_client::WriteOptions;
 use ballast_model::history::RollbackRequest;
 use ballast_model::spec::site::rollout::{Rollout, RolloutAction, RolloutSettings, RolloutState};
+use ballast_model::status::{ClusterStatus, Health};
 use ballast_test_support::queueing::{Behavior, Generator, QueueingOrigin};
-use ballast_test_support::wait::wait_for_some;
-use ballast_test_support::{Cluster, Lab};
+use ballast_test_support::wait::{wait_for, wait_for_some};
+use ballast_test_support::{Cluster, Lab, Node};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -161,6 +162,32 @@ async fn a_canary_that_fails_or_is_slow_is_rolled_back_with_the_evidence() -> Re
         status.problems
     );
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_dead_canary_gets_no_clients_without_a_quorum_and_is_rolled_back_later() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let mut shop = Shop::start(Cluster::three_nodes(&lab).await?, |_| {}).await?;
+    let monitor = json!({ "type": "http", "interval_ms": 1_000, "timeout_ms": 900, "fall": 2 });
+    shop.file["monitors"] = json!([{ "name": "alive", "spec": monitor }]);
+    shop.file["pools"][1]["spec"]["monitors"] = json!(["alive"]);
+    shop.cluster.apply(&shop.file).await?;
+    shop.roll_out().await?;
+    shop.wait_until(|it| it.state == RolloutState::Running).await?;
+    shop.cluster.nodes[1..].iter_mut().try_for_each(Node::sigkill)?;
+    shop.origins[1].change(|it| it.failure_percent = 100.0);
+    wait_for("the canary to be down", LIMIT, async || {
+        let status = shop.cluster.client_of(0).node_status().await;
+        status.is_ok_and(|it| it.members.iter().any(|it| it.health == Health::Down))
+    })
+    .await?;
+    for _ in 0..3 {
+        shop.expect("a=b", "v1").await?;
+    }
+    shop.cluster.nodes[1..].iter_mut().try_for_each(Node::start)?;
+    let is_reported =
+        |it: &ClusterStatus| it.diagnostics.iter().any(|it| it.code == "rollout_canary_down");
+    shop.cluster.wait_for_status("the rollback", LIMIT, is_reported).await.map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

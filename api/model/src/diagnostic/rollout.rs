@@ -23,6 +23,12 @@ diagnoses! {
               failed and responses took {average_ms} ms on average, compared with {stable_error_count} of \
               {stable_request_count} and {stable_average_ms} ms in the stable pool";
 
+        /// A canary has lost all its members. The problem lasts for a day, or until the rollout is finished.
+        CanaryDown(Warning, "rollout_canary_down") { site: String, pool: String }
+        about Subject::new(Kind::Site, site);
+        says "site {site}: the rollout to pool {pool} was rolled back, because that pool had no available member on at \
+              least one node";
+
         /// A rollout has waited for more than 5 minutes until every node finds an available member in its canary.
         Unready(Warning, "rollout_unready") { site: String, pool: String }
         about Subject::new(Kind::Site, site);

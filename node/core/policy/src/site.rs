@@ -139,6 +139,10 @@ impl CompiledPolicy {
         if let Some(RuleAction::Split(split)) = promoted.map(|rule| &mut rule.action) {
             split.keeps_sessions = true;
         }
+        let canary = rules.canary.and_then(|position| policy.rules.get_mut(position));
+        if let Some(RuleAction::Split(split)) = canary.map(|rule| &mut rule.action) {
+            split.has_canary = true;
+        }
         let protections = rules.roles.iter().map_while(|role| match role {
             RuleRole::Protection { has_exception } => Some(*has_exception),
             _ => None,

@@ -19,6 +19,8 @@ pub struct Split {
     id: u64,
     /// Whether pools without a share keep their persistent clients.
     pub(crate) keeps_sessions: bool,
+    /// Whether it belongs to an active rollout.
+    pub(crate) has_canary: bool,
 }
 
 impl Split {
@@ -33,7 +35,14 @@ impl Split {
             (pool(&share.pool), sum)
         });
         let (stable_by, id) = (split.stable_by.clone(), hash::stable([rule.as_bytes(), b"split"]));
-        Self { salt: rule.into(), shares: shares.collect(), stable_by, id, keeps_sessions: false }
+        Self {
+            salt: rule.into(),
+            shares: shares.collect(),
+            stable_by,
+            id,
+            keeps_sessions: false,
+            has_canary: false,
+        }
     }
 
     /// Identifies the split on every node, for as long as its rule keeps its name.
@@ -46,6 +55,12 @@ impl Split {
         self.shares()
             .filter(|(_, percent)| *percent > 0 || self.keeps_sessions)
             .map(|(pool, _)| pool)
+    }
+
+    /// The stable pool, if `pool` is the canary of a rollout.
+    pub fn fallback_of(&self, pool: PoolIndex) -> Option<PoolIndex> {
+        let [(canary, _), (stable, _)] = *self.shares else { return None };
+        (self.has_canary && pool == canary).then_some(stable)
     }
 
     /// The pool for a request; `random` is drawn evenly from all numbers.

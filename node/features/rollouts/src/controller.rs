@@ -71,9 +71,10 @@ fn next(rollout: &Rollout, report: &Report) -> Option<(Rollout, &'static str)> {
         let is_ready = report.is_ready && report.sample.duration_s >= 1;
         return is_ready.then(|| (next.advanced(), "the canary has an available member"));
     }
-    next.comparison = Some(report.sample.comparison());
+    next.comparison.insert(report.sample.comparison()).is_canary_down = report.is_down;
     let rolled_back = next.clone().with_state(RolloutState::RolledBack);
     match decide(&rollout.settings, &report.sample) {
+        _ if report.is_down => Some((rolled_back, "the canary had no available member")),
         Verdict::TooManyErrors => Some((rolled_back, "the canary had too many errors")),
         Verdict::TooSlow => Some((rolled_back, "the canary was too slow")),
         Verdict::Pass if rollout.state == RolloutState::Running && report.is_ready => {

@@ -16,6 +16,9 @@ pub(crate) fn of(site: &str, rollout: &Rollout, now_ms: u64) -> Option<Diagnosti
     let problem = match rollout.state {
         RolloutState::RolledBack if age_ms < ROLLED_BACK_MS => {
             let comparison = rollout.comparison?;
+            if comparison.is_canary_down {
+                return Some(RolloutProblem::CanaryDown { site, pool }.into());
+            }
             RolloutProblem::RolledBack {
                 site,
                 pool,

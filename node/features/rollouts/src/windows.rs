@@ -48,6 +48,9 @@ pub(crate) struct Report {
     pub(crate) sample: Sample,
     /// Whether the canary has an available member.
     pub(crate) is_ready: bool,
+    /// Whether only the stable pool has one. It then gets the canary's requests, so they cause no errors.
+    #[serde(default)]
+    pub(crate) is_down: bool,
 }
 
 impl Windows {
@@ -78,14 +81,14 @@ impl Windows {
         let since = |(pool, start): &(String, Counts)| {
             self.counts(pool).combine(start, u64::saturating_sub)
         };
+        let serves = |pool: &str| {
+            self.pools.borrow().get(pool).is_some_and(|it| it.has_available(1, now_ms()))
+        };
         let duration_s = opened_at.elapsed().as_secs();
         Some(Report {
             sample: Sample { duration_s, stable: since(stable), canary: since(canary) },
-            is_ready: self
-                .pools
-                .borrow()
-                .get(&canary.0)
-                .is_some_and(|it| it.has_available(1, now_ms())),
+            is_ready: serves(&canary.0),
+            is_down: !serves(&canary.0) && serves(&stable.0),
         })
     }
 
@@ -124,6 +127,7 @@ pub(crate) async fn gather(app: &App, site: &Site, rollout: &Rollout) -> Option<
     reports.into_iter().flatten().reduce(|mut all, other| {
         all.sample.add(&other.sample);
         all.is_ready &= other.is_ready;
+        all.is_down |= other.is_down;
         all
     })
 }

@@ -280,7 +280,9 @@ impl<'a> Routing<'a> {
     ) {
         let pool_of = |index| policies.pool(index).map(|slot| worker.pools.of(slot));
         if matches!(decision.verdict(), Verdict::Pool(_) | Verdict::Split(_)) {
-            self.pool = decision.pool(worker.context.random()).and_then(pool_of);
+            let now_ms = || worker.context.clock.coarse_unix_ms();
+            self.pool = persistence::draw_pool(policies, decision, worker.context.random(), now_ms)
+                .and_then(pool_of);
         }
         self.seen = Some(policies.policy().fields()).filter(|it| !it.is_empty());
         self.mirror = decision.mirror(worker.context.random()).and_then(pool_of);

@@ -92,6 +92,9 @@ pub struct PoolComparison {
     pub stable: PoolMeasurement,
     /// The canary.
     pub canary: PoolMeasurement,
+    /// Whether a node had an available member in the stable pool, but none in the canary.
+    #[field(omit_default)]
+    pub is_canary_down: bool,
 }
 
 /// What one pool of a rollout served.

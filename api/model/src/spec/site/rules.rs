@@ -22,6 +22,8 @@ pub struct SiteRules {
     pub roles: Vec<RuleRole>,
     /// The position of a promoted rollout's split. Its stable pool keeps its sessions, although it has no share.
     pub promoted: Option<usize>,
+    /// The position of an active rollout's split. Its first pool is the canary, and its second the stable pool.
+    pub canary: Option<usize>,
 }
 
 /// What a rule of a site stands for.
@@ -92,7 +94,8 @@ impl SiteSpec {
             Vec::from_iter(protections).into_iter().chain([(rule, role)])
         });
         let (rules, roles) = protections.chain(own).chain(routes).chain(last).unzip();
-        let mut rules = SiteRules { policy: PolicySpec::new(rules), roles, promoted: None };
+        let mut rules =
+            SiteRules { policy: PolicySpec::new(rules), roles, promoted: None, canary: None };
         self.rollout.iter().for_each(|rollout| rules.add_rollout(rollout));
         rules
     }
@@ -112,6 +115,7 @@ impl SiteRules {
         if let Some(position) = target {
             rules[position].action = split;
             self.promoted = (rollout.state == RolloutState::Promoted).then_some(position);
+            self.canary = rollout.state.is_active().then_some(position);
         }
     }
 }

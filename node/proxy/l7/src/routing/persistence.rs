@@ -22,7 +22,7 @@ use crate::upstream::{Chosen, Wanted, WorkerPool};
 mod client;
 pub(super) mod cookie;
 
-pub(crate) use client::{Client, variable};
+pub(crate) use client::{Client, draw_pool, variable};
 use cookie::SplitCookie;
 pub(crate) use cookie::{add_cookie, strip_cookies};
 

@@ -8,13 +8,33 @@ use std::sync::Arc;
 use ballast_balance::{CookieCodec, CookieTag, Known, MemberKey, Pool, key};
 use ballast_http::HeadersRef;
 use ballast_model::Persistence;
-use ballast_policy::{Decision, PoolIndex, RequestView, Split};
+use ballast_policy::{Decision, PoolIndex, RequestView, Split, Verdict};
 use ballast_virtual_servers::{PolicySet, PoolSlot};
 
 use crate::routing::stages::Inbound;
 
 /// The most persistence cookies of one request that are considered.
 const COOKIE_MAX_COUNT: usize = 64;
+
+/// The pool for a client that belongs to none. A canary without an available member leaves its share to the stable pool,
+/// because the rollback needs a quorum.
+pub(crate) fn draw_pool<R: RequestView>(
+    policies: &PolicySet,
+    decision: &Decision<'_, '_, R>,
+    random: u64,
+    now_ms: impl Fn() -> u64,
+) -> Option<PoolIndex> {
+    let drawn = decision.pool(random)?;
+    let Verdict::Split(split) = decision.verdict() else { return Some(drawn) };
+    let serves =
+        |pool| policies.pool(pool).is_some_and(|it| it.current().load().has_available(1, now_ms()));
+    Some(
+        split
+            .fallback_of(drawn)
+            .filter(|stable| !serves(drawn) && serves(*stable))
+            .unwrap_or(drawn),
+    )
+}
 
 /// The parts of a request that identify its client.
 #[derive(Clone, Copy)]
@@ -141,7 +161,7 @@ impl<'r> Client<'r> {
     ) -> Option<SplitChoice> {
         let drawn = |pool| SplitChoice { pool, is_persistent: false };
         if *self.persistence == Persistence::None {
-            return decision.pool(random).map(drawn);
+            return draw_pool(policies, decision, random, || now_ms).map(drawn);
         }
         let pools = || {
             split.pools().filter_map(|index| Some((index, policies.pool(index)?.current().load())))
@@ -155,7 +175,8 @@ impl<'r> Client<'r> {
             Some((is_unserved, rank, index))
         });
         // Concurrent first requests of one client must not end up in different pools.
-        let draw = || decision.pool(known.map_or(random, |known| known.draw(split.id())));
+        let random = known.map_or(random, |known| known.draw(split.id()));
+        let draw = || draw_pool(policies, decision, random, || now_ms);
         match claims.min_by_key(|(is_unserved, rank, _)| (*is_unserved, *rank)) {
             Some((false, _, pool)) => Some(SplitChoice { pool, is_persistent: true }),
             Some((true, ..)) => {

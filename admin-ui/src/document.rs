@@ -151,9 +151,18 @@ pub(crate) fn outgoing(forms: &Forms, kind: Kind, document: &Value) -> Value {
     let Some(spec) = sent.get_mut("spec") else { return sent };
     remove_inapplicable(forms, forms.spec(kind), spec);
     if kind == Kind::Pool {
+        remove_blank_members(spec);
         remove_member_states(&mut sent);
     }
     sent
+}
+
+/// A new pool's form starts with a blank member, which a pool with discovered members does not need.
+fn remove_blank_members(spec: &mut Value) {
+    let has_discovery = ["dns_members", "services"].iter().any(|it| spec[it].get(0).is_some());
+    if has_discovery && spec["members"] == json!([{}]) {
+        spec["members"] = json!([]);
+    }
 }
 
 /// Removes the administrative state of a pool's members, so that saving the pool does not change it.
@@ -205,8 +214,9 @@ pub(crate) fn faults(forms: &Forms, kind: Kind, document: &Value) -> Vec<FieldEr
         faults.push(fault("/name", "required", "is required"));
     }
     check(forms, &Shape::Map, &document["labels"], "/labels", &mut faults);
-    let spec = document.get("spec").unwrap_or(&Value::Null);
-    check_fields(forms, forms.spec(kind), spec, "/spec", &mut faults);
+    let mut spec = document["spec"].clone();
+    remove_blank_members(&mut spec);
+    check_fields(forms, forms.spec(kind), &spec, "/spec", &mut faults);
     faults
 }
 

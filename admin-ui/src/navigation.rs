@@ -72,7 +72,7 @@ pub(crate) fn sections(may: impl Fn(Role) -> bool) -> Vec<Vec<Destination>> {
         vec![
             D::of(Kind::Pool, "members"),
             D::of(Kind::Monitor, "monitors"),
-            D::of(Kind::DiscoverySource, "discovery"),
+            D { title: tr!("Discovery"), ..D::of(Kind::DiscoverySource, "discovery") },
         ],
         vec![D::new("/servers", tr!("Servers"), Symbol::Nodes, "recipes/patch-a-server")],
         vec![D::of(Kind::Certificate, "tls"), D::of(Kind::AcmeAccount, "certificates").optional()],

@@ -267,7 +267,7 @@ test("old processes and members from DNS are explained", async ({ page }) => {
   await expect(page.getByText("Old process 0.2.9: 17 connections")).toBeVisible();
   await shot(page, "nodes-old-process");
   await page.goto(`${appliance.url}/pools/dns`);
-  await expect(page.getByText("Members discovered through DNS have no buttons")).toBeVisible();
+  await expect(page.getByText("Discovered members can be drained or disabled one by one")).toBeVisible();
   await page.unrouteAll({ behavior: "ignoreErrors" });
 });
 

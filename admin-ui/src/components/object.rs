@@ -38,14 +38,26 @@ pub(crate) fn UsedBy(kind: Kind, #[prop(into)] name: String) -> impl IntoView {
     move || links(users.get())
 }
 
-/// Links to the resources that this one references.
+/// Links to the resources that this one references, or `only` to those of one kind.
 #[component]
-pub(crate) fn Uses(kind: Kind, #[prop(into)] name: String) -> impl IntoView {
+pub(crate) fn Uses(
+    kind: Kind,
+    #[prop(into)] name: String,
+    #[prop(optional)] only: Option<Kind>,
+) -> impl IntoView {
     let live = Live::here();
     let used = Memo::new(move |_| {
         live.index.with(|index| index.find(kind, &name).map(|it| it.uses.clone()))
     });
-    move || links(used.get().unwrap_or_default())
+    move || {
+        links(
+            used.get()
+                .into_iter()
+                .flatten()
+                .filter(|it| only.is_none_or(|only| it.kind == only))
+                .collect(),
+        )
+    }
 }
 
 fn links(resources: Vec<ResourceRef>) -> AnyView {

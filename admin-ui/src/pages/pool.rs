@@ -124,7 +124,7 @@ fn facts(live: Live, pool: &Resource<PoolView>) -> AnyView {
         |monitor: &String| live.index.with(|it| it.find(Kind::Monitor, monitor).is_none());
     let monitors = match pool.spec.monitors.iter().any(is_hidden) {
         true => pool.spec.monitors.join(", ").into_any(),
-        false => view! { <Uses kind=Kind::Pool name /> }.into_any(),
+        false => view! { <Uses kind=Kind::Pool name only=Kind::Monitor /> }.into_any(),
     };
     let when_all_down = if pool.spec.fail_open {
         tr!("send to all members (fail open)")

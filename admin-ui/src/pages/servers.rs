@@ -45,7 +45,7 @@ impl Page {
     fn changeable(self, address: &str) -> Vec<ServerMember> {
         let server = self.find(address).filter(|_| self.session.may(Role::Operator));
         let members = server.into_iter().flat_map(|it| it.members);
-        members.filter(|it| !it.is_discovered && !self.is_shared(it)).collect()
+        members.filter(|it| !it.is_workload() && !self.is_shared(it)).collect()
     }
 
     fn find(self, address: &str) -> Option<Server> {

@@ -29,7 +29,7 @@ options:
       - The member's name, or its C(address:port).
       - >-
         A member from the pool's C(dns_members) or C(services) can be drained, disabled and enabled, but not edited or
-        removed. Select it by its full name or its address.
+        removed. Select it by its address, its full name, or the name of its container or instance.
     type: str
   address:
     description:
@@ -251,9 +251,8 @@ class Member:
         address = endpoint_of(self.before or self.settings) if self.before or self.has_endpoint else self.name
         nodes = self.api.get("pools", self.pool, query={"status": True})["status"]["nodes"]
         known = [it for node in nodes for it in node.get("members", [])] + pool["spec"].get("discovered_states", [])
-        names = [it["member"] for it in known if it["member"] == self.name or it["member"].endswith(f"@{address}")]
-        names = [it for it in names if "@" in it]
         entries = pool["spec"].get("dns_members", [])
+        names = [it["member"] for it in known if is_meant(it["member"], self.name, address, entries)]
         is_entry = any(self.name in (it["host"], f"{it['host']}:{it.get('port')}") for it in entries)
         is_edited = state == "absent" or not set(self.settings) <= {"address", "port"}
         if is_entry or (names and (self.before or is_edited)):
@@ -262,6 +261,8 @@ class Member:
                 "of service, drain it by its discovered name; to change all of them, edit the pool",
                 code="member_from_dns",
             )
+        if len({it.partition("@")[0] for it in names}) > 1:
+            raise ClientError(f"{self.name} matches several members of pool {self.pool}; use the full name")
         if names:
             self.name, self.settings, self.is_discovered = names[0], {}, True
             self.before = self.after = self.find(pool)
@@ -445,6 +446,13 @@ class Member:
         seen = self.look()
         sick = [f"{it['node']}: {why_not_serving(it)}" for it in seen if why_not_serving(it)]
         return "; ".join(sick) if seen else "no node reports the member"
+
+
+def is_meant(name: str, query: str, address: str, dns_members: list[dict[str, Any]]) -> bool:
+    """Whether a discovered member has this name or address, or is this instance."""
+    origin, _, endpoint = name.partition("@")
+    is_instance = all(it["host"] != origin for it in dns_members) and f"{origin}.".startswith(f"{query}.")
+    return bool(endpoint) and (name == query or endpoint == address or is_instance)
 
 
 def discovered(pool: dict[str, Any], name: str) -> dict[str, Any]:

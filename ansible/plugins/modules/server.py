@@ -13,7 +13,7 @@ description:
     Taking a server out never gives a member more traffic than it has. For example, a drain leaves a member that is
     forced offline as it is.
   - >-
-    Members that come from DNS or the service mesh cannot be changed. While one of them is enabled, the server does
+    Members that come from the service mesh cannot be changed. While one of them is enabled, the server does
     not become idle.
 author:
   - Ballast (@ballast-lb)

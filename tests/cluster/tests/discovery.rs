@@ -120,6 +120,11 @@ async fn no_request_is_lost_when_consul_restarts_or_all_its_instances_are_replac
     consul.process.kill()?;
     pair.expect_problem("discovery_failing", Some("cannot connect")).await?;
     pair.cluster.nodes[0].upgrade(LIMIT).await?;
+    let mut edited = pair.file.clone();
+    edited["pools"][0]["spec"]["services"][0]["tags"] = json!(["blue"]);
+    pair.cluster.apply(&edited).await?;
+    pair.cluster.apply(&pair.file).await?;
+    pair.expect_members(&["a", "b"]).await?;
     consul.resume().await?;
     pair.expect_problem("discovery_failing", None).await?;
 
@@ -158,6 +163,13 @@ async fn consul_instances_can_be_drained_and_the_last_ones_are_kept() -> Result<
     register(&consul, "shop", "d", origins[3].http()).await?;
     pair.expect_members(&["b", "d"]).await.context("a stays drained at its new address")?;
     pair.ctl("member enable shop a --wait").await?;
+    let server = origins[3].http().ip();
+    pair.ctl(&format!("server drain {server} --wait")).await?;
+    pair.expect_members(&["a", "b"]).await?;
+    deregister(&consul, "d").await?;
+    pair.ctl(&format!("server enable {server}")).await?;
+    register(&consul, "shop", "d", origins[3].http()).await?;
+    pair.expect_members(&["a", "b", "d"]).await?;
     consul.put("agent/service/maintenance/d?enable=true", &Value::Null).await?;
     pair.expect_members(&["a", "b"]).await?;
 
@@ -231,6 +243,8 @@ async fn labels_create_a_site_within_the_allowed_domains() -> Result<()> {
     let file = pair.cluster.operator().dir()?.join("all.yaml");
     std::fs::write(&file, pair.ctl("export").await?)?;
     pair.ctl(&format!("apply --prune -f {}", file.display())).await?;
+    let error = pair.ctl("delete site shop").await.err().context("the site was deleted")?;
+    ensure!(format!("{error:#}").contains("a container still asks"), "{error:#}");
     expect_no_loss(load).await?;
     ensure!(pair.ctl("get discovery-source src").await?.contains("blog,shop"));
 

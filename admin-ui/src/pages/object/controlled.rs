@@ -15,7 +15,7 @@ pub(super) fn mark(labels: &Labels) -> Option<AnyView> {
     let link = url.cloned().map(|href| view! { <a href=href target="_blank" rel="noreferrer">{tr!("Open the source object")}</a> });
     let text = say!("Managed by {name}", name);
     let hint = match name == CONTROLLER {
-        true => tr!("Container labels have created it, and decide its domains and members."),
+        true => tr!("Its domains and members come from container labels."),
         false => tr!("Change it in Kubernetes. The controller overwrites edits made here."),
     };
     Some(view! { <p><Badge tone=Tone::Accent text /> " " {hint} " " {link}</p> }.into_any())

@@ -169,9 +169,9 @@ fn row(member: &ServerMember, is_shared: bool) -> AnyView {
         Some(condition) => view! { <ConditionBadge condition /> }.into_any(),
         None => view! { <HealthBadge health=member.health /> }.into_any(),
     };
-    let note = match (member.is_discovered, is_shared) {
+    let note = match (member.is_workload(), is_shared) {
         (true, _) => {
-            Some(tr!("Discovered through DNS or the service mesh, so it cannot be changed here."))
+            Some(tr!("It is a workload of the service mesh, so it cannot be changed here."))
         }
         (false, true) => {
             Some(tr!("This pool is shared with your team, so you cannot change its members."))

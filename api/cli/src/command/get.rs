@@ -421,9 +421,13 @@ fn node(spec: &NodeSpec) -> Vec<Field> {
 }
 
 fn pool(spec: &PoolSpec) -> Vec<Field> {
+    let count = spec.members.len() + spec.dns_members.len();
+    let count = (count > 0 || spec.services.is_empty()).then(|| count.to_string());
+    let members =
+        count.into_iter().chain(spec.services.iter().map(ballast_model::PoolService::key));
     vec![
         spec.algorithm.as_str().into(),
-        (spec.members.len() + spec.dns_members.len() + spec.services.len()).to_string().into(),
+        members.collect::<Vec<_>>().join(" + ").into(),
         spec.monitors.join(" ").into(),
     ]
 }

@@ -150,14 +150,15 @@ impl Member {
         let mut written: Written<Resource<PoolSpec>> = written.await.map_err(advised)?;
         let mut member = find_member(&written.value.spec, &target.member).cloned();
         if member.is_none() && written.value.spec.has_discovery() {
-            let found =
-                find_discovered(&written.value, &target.member, &client.status().await?.nodes);
-            let Some(name) = found.first() else {
+            let timeout_s = until.filter(|_| wait && action == MemberAction::Enable).map(|it| it.1);
+            let Some(name) =
+                discovered_name(&client, &written.value, &target.member, timeout_s).await?
+            else {
                 let text =
                     format!("{pool}/{}: enabled, but not discovered at present", target.member);
                 return print_written(context.output, &written, &text);
             };
-            member = written.value.spec.any_member(name).map(Cow::into_owned);
+            member = written.value.spec.any_member(&name).map(Cow::into_owned);
         }
         let Some(member) = member else {
             return Err(changed(format!("{pool}/{} was removed by another change", target.member)));
@@ -209,6 +210,28 @@ impl Member {
             change.check_in_force().await?;
         }
         print_written(context.output, &written, &format!("{pool}/{name}: {}", state(&member)))
+    }
+}
+
+/// The full name of a discovered member. With `timeout_s`, waits for its source to list it, and fails if it does not.
+async fn discovered_name(
+    client: &Client,
+    pool: &Resource<PoolSpec>,
+    member: &str,
+    timeout_s: Option<u64>,
+) -> Result<Option<String>, Failure> {
+    let start = Instant::now();
+    loop {
+        let found = find_discovered(pool, member, &client.status().await?.nodes).into_iter().next();
+        let (None, Some(timeout_s)) = (&found, timeout_s) else { return Ok(found) };
+        if start.elapsed().as_secs() >= timeout_s {
+            let why = format!(
+                "{}/{member} is enabled, but its source has not reported it as healthy within {timeout_s} s",
+                pool.name
+            );
+            return Err(Failure::Wait { code: "member_not_healthy", why });
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 

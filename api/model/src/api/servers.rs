@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::report::status::{Health, MemberStatus, NodeReport, NodeStatus};
 use crate::spec::node::NodeRole;
+use crate::spec::pool::discovered::split_name;
 use crate::spec::pool::member_states::MemberState;
 use crate::spec::pool::{AdminState, MemberSpec};
 
@@ -76,7 +77,7 @@ pub struct ServerMember {
     pub health: Health,
     /// Requests and connections in flight, through all nodes.
     pub in_flight: u64,
-    /// Whether it comes from a DNS name or the service mesh. Server actions cannot change such a member.
+    /// Whether it comes from DNS, a discovery source or the service mesh. Server actions cannot change a member from the mesh.
     pub is_discovered: bool,
     /// Whether every responding node has applied its state, and has counted all of its connections.
     pub is_applied: bool,
@@ -114,7 +115,7 @@ pub struct PoolMembers<'a> {
     pub name: &'a str,
     /// The pool's revision.
     pub revision: u64,
-    /// Its configured members.
+    /// Its configured members, and optionally discovered ones whose state is known.
     pub members: &'a [MemberSpec],
 }
 
@@ -144,7 +145,8 @@ pub fn collect<'a>(
             let reports = reported.remove(&*name).unwrap_or_default();
             if spec.path.is_none() {
                 let mut member = ServerMember::new(pool.name, &name, spec.admin_state, &reports);
-                member.drain_until_ms = spec.drain_until_ms;
+                (member.drain_until_ms, member.is_discovered) =
+                    (spec.drain_until_ms, split_name(&name).is_some());
                 add(spec.socket_address(), member);
             }
         }
@@ -260,6 +262,11 @@ impl ServerMember {
     /// `POOL/MEMBER`.
     pub fn key(&self) -> String {
         format!("{}/{}", self.pool, self.member)
+    }
+
+    /// Whether it is a workload of the service mesh, which server actions cannot change.
+    pub fn is_workload(&self) -> bool {
+        self.is_discovered && split_name(&self.member).is_none()
     }
 
     /// Whether it gets new clients while it is healthy.

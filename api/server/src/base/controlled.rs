@@ -68,6 +68,8 @@ pub(crate) fn spare(config: &Config, plan: &mut Plan) {
 pub(crate) fn is_outdated(config: &Config, draft: &AnyDraft) -> bool {
     let Some(controller) = draft.labels().get(LABEL) else { return false };
     match draft.kind() {
+        // Users add protections to these, and the labels correct the rest.
+        _ if controller == discovery_source::CONTROLLER => false,
         Kind::VirtualServer => {
             config.virtual_servers.iter().any(|it| it.labels.get(LABEL) == Some(controller))
         }

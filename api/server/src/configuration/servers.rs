@@ -2,6 +2,7 @@
 //!
 //! Invariant: with a quorum, an action changes all of its members in one Raft entry, or none of them.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
@@ -10,6 +11,7 @@ use ballast_model::api::DrainRequest;
 use ballast_model::servers::{
     self, PoolMembers, Server, ServerActionReport, ServerActionRequest, ServerList,
 };
+use ballast_model::spec::pool::discovered::split_name;
 use ballast_model::status::NodeReport;
 use ballast_model::{
     AdminState, Config, Edit, FieldErrors, MemberSpec, MemberState, PoolSpec, Precondition,
@@ -29,7 +31,7 @@ use crate::peers::reports::reports;
 const BODY_MAX_BYTES: usize = 1024 * 1024;
 
 /// A member whose state an action changes, and its pool.
-type Target<'a> = (&'a Resource<PoolSpec>, &'a MemberSpec);
+type Target<'a> = (&'a Resource<PoolSpec>, MemberSpec);
 
 /// The API routes.
 pub(crate) fn routes() -> Vec<Route> {
@@ -71,12 +73,15 @@ fn parameter(name: &str) -> Option<ParameterText> {
 async fn list(call: &Call) -> Answer {
     let snapshot = call.snapshot();
     let config = &snapshot.state.config;
-    json(StatusCode::OK, &ServerList::new(collect(config, &reports(&call.app, config).await)))
+    json(
+        StatusCode::OK,
+        &ServerList::new(collect(config, &reports(&call.app, config).await, &BTreeMap::new())),
+    )
 }
 
 async fn read(call: &Call) -> Answer {
     let snapshot = call.snapshot();
-    json(StatusCode::OK, &find(call, &snapshot.state.config).await?)
+    json(StatusCode::OK, &find(call, &snapshot.state.config, &BTreeMap::new()).await?)
 }
 
 async fn act(mut call: Call, admin_state: AdminState) -> Answer {
@@ -95,7 +100,7 @@ async fn act(mut call: Call, admin_state: AdminState) -> Answer {
         }
     };
     let config = crate::scope::seen_config(call.scope(), &done.state.config);
-    let report = ServerActionReport::new(find(call, &config).await?, changed);
+    let report = ServerActionReport::new(find(call, &config, &changed).await?, changed);
     Ok(done.note(json(StatusCode::OK, &report)?))
 }
 
@@ -108,17 +113,18 @@ async fn attempt(
     let has_quorum = !call.app.store.changes_members_locally().await?;
     let snapshot = if has_quorum { call.fresh_snapshot().await? } else { call.snapshot() };
     let config = &snapshot.state.config;
-    let mut targets = select(call, config, request)?;
-    let first = targets.first().map(|&(pool, member)| edit((pool, member), state_of(member)));
+    let nodes = reports(&call.app, config).await;
+    let mut targets = select(call, (config, &nodes), request)?;
+    let first = targets.first().map(|target| edit(target, state_of(&target.1)));
     targets.retain(|(_, member)| match request.members {
         Some(_) => state_of(member) != state,
         None => servers::is_changed_by(member, state),
     });
     if state.admin_state != AdminState::Enabled && !call.flag("force")? {
-        check_remaining(call, config, &targets).await?;
+        check_remaining(call, &nodes, &targets)?;
     }
-    let changed = targets.iter().map(|target| (key(*target), target.1.admin_state)).collect();
-    let mut edits: Vec<_> = targets.iter().map(|target| edit(*target, state)).collect();
+    let changed = targets.iter().map(|target| (key(target), target.1.admin_state)).collect();
+    let mut edits: Vec<_> = targets.iter().map(|target| edit(target, state)).collect();
     // If nothing changes, an edit without an effect still gives the caller the index to wait for.
     edits.extend(first.filter(|_| targets.is_empty()));
     let done = match has_quorum {
@@ -154,18 +160,22 @@ async fn edit_locally(call: &Call, edits: Vec<Edit>) -> Answer<Done> {
     })
 }
 
-/// The caller's configured members at the address in the path, limited to those that the request lists.
+/// The caller's members at the address in the path, limited to those that the request lists.
 fn select<'a>(
     call: &Call,
-    config: &'a Config,
+    (config, nodes): (&'a Config, &[NodeReport]),
     request: &ServerActionRequest,
 ) -> Answer<Vec<Target<'a>>> {
     let address = address(call)?;
     let mut targets = Vec::<Target<'a>>::new();
     for pool in config.pools.iter().filter(|pool| call.scope().owns(&pool.labels)) {
-        let members = pool.spec.members.iter().filter(|it| it.path.is_none());
+        let reported = nodes.iter().flat_map(|it| &it.status).flat_map(|it| &it.members);
+        let reported =
+            reported.take_while(|_| pool.spec.has_discovery()).filter(|it| it.pool == pool.name);
+        let discovered = discovered(&pool.spec, reported.map(|it| it.member.as_str()));
+        let members = pool.spec.members.iter().chain(&discovered).filter(|it| it.path.is_none());
         let members = members.filter(|it| it.socket_address().ip().to_canonical() == address);
-        targets.extend(members.map(|member| (&**pool, member)));
+        targets.extend(members.map(|member| (&**pool, member.clone())));
     }
     if targets.is_empty() {
         return Err(Failure::not_found(message!(
@@ -177,7 +187,7 @@ fn select<'a>(
     let Some(listed) = &request.members else { return Ok(targets) };
     let mut errors = FieldErrors::default();
     errors.count("members", listed.len(), 1, ballast_model::limits::POOL_MEMBER_MAX_COUNT);
-    let keys: Vec<_> = targets.iter().copied().map(key).collect();
+    let keys: Vec<_> = targets.iter().map(key).collect();
     if let Some(name) = listed.iter().find(|name| !keys.contains(name)) {
         let message = message!(
             "api.not_a_server_member",
@@ -187,13 +197,12 @@ fn select<'a>(
         );
         errors.push("members", "unknown_reference", message);
     }
-    targets.retain(|target| listed.contains(&key(*target)));
+    targets.retain(|target| listed.contains(&key(target)));
     if errors.is_empty() { Ok(targets) } else { Err(Failure::invalid(errors)) }
 }
 
 /// Refuses an action that would leave a pool in use without a healthy member.
-async fn check_remaining(call: &Call, config: &Config, targets: &[Target<'_>]) -> Answer<()> {
-    let nodes = reports(&call.app, config).await;
+fn check_remaining(call: &Call, nodes: &[NodeReport], targets: &[Target<'_>]) -> Answer<()> {
     // Other teams' virtual servers can use the pool too.
     let whole = call.app.snapshot();
     let mut emptied = Vec::new();
@@ -201,7 +210,7 @@ async fn check_remaining(call: &Call, config: &Config, targets: &[Target<'_>]) -
         let pool = of_pool[0].0;
         let leaving: Vec<_> =
             of_pool.iter().map(|(_, member)| member.name().into_owned()).collect();
-        if guard::would_be_empty(&whole.state.config, pool, &leaving, &nodes) {
+        if guard::would_be_empty(&whole.state.config, pool, &leaving, nodes) {
             emptied.push(pool.name.as_str());
         }
     }
@@ -223,9 +232,13 @@ async fn check_remaining(call: &Call, config: &Config, targets: &[Target<'_>]) -
     ))
 }
 
-async fn find(call: &Call, config: &Config) -> Answer<Server> {
+async fn find(
+    call: &Call,
+    config: &Config,
+    changed: &BTreeMap<String, AdminState>,
+) -> Answer<Server> {
     let address = address(call)?;
-    let servers = collect(config, &reports(&call.app, config).await);
+    let servers = collect(config, &reports(&call.app, config).await, changed);
     servers.into_iter().find(|server| server.address == address).ok_or_else(|| {
         let detail =
             message!("api.no_server", "no pool has a member with the address {address}", address);
@@ -233,13 +246,38 @@ async fn find(call: &Call, config: &Config) -> Answer<Server> {
     })
 }
 
-fn collect(config: &Config, nodes: &[NodeReport]) -> Vec<Server> {
-    let pools = config.pools.iter().map(|pool| PoolMembers {
-        name: &pool.name,
-        revision: pool.revision,
-        members: &pool.spec.members,
+/// A discovered member that is out of service, or in `changed`, is listed even while it has disappeared.
+fn collect(
+    config: &Config,
+    nodes: &[NodeReport],
+    changed: &BTreeMap<String, AdminState>,
+) -> Vec<Server> {
+    let members = config.pools.iter().map(|pool| {
+        let changed =
+            changed.keys().filter_map(|it| it.strip_prefix(&pool.name)?.strip_prefix('/'));
+        match &discovered(&pool.spec, changed)[..] {
+            [] => Cow::Borrowed(&pool.spec.members[..]),
+            discovered => Cow::Owned([&pool.spec.members, discovered].concat()),
+        }
     });
-    servers::collect(pools, nodes)
+    let members: Vec<_> = members.collect();
+    let pools = config.pools.iter().zip(&members);
+    servers::collect(
+        pools.map(|(pool, members)| PoolMembers {
+            name: &pool.name,
+            revision: pool.revision,
+            members,
+        }),
+        nodes,
+    )
+}
+
+/// The discovered members among `names`, and those that are out of service.
+fn discovered<'a>(pool: &'a PoolSpec, names: impl Iterator<Item = &'a str>) -> Vec<MemberSpec> {
+    let names: BTreeSet<_> =
+        names.chain(pool.discovered_states.iter().map(|it| it.member.as_str())).collect();
+    let names = names.into_iter().filter(|it| split_name(it).is_some());
+    names.filter_map(|it| pool.any_member(it)).map(Cow::into_owned).collect()
 }
 
 fn address(call: &Call) -> Answer<IpAddr> {
@@ -255,12 +293,12 @@ fn address(call: &Call) -> Answer<IpAddr> {
 }
 
 /// The edit is tied to the pool's revision, so that two drains cannot each count on the other server.
-fn edit((pool, member): Target<'_>, state: MemberState) -> Edit {
+fn edit((pool, member): &Target<'_>, state: MemberState) -> Edit {
     Edit::set_member(&pool.name, member.name(), state)
         .only_if(Precondition::Revision(pool.revision))
 }
 
-fn key((pool, member): Target<'_>) -> String {
+fn key((pool, member): &Target<'_>) -> String {
     format!("{}/{}", pool.name, member.name())
 }
 

@@ -169,6 +169,17 @@ fn shortage(config: &Config, status: &NodeStatus, pool: &str, cause: OutageCause
             }
         },
         OutageCause::AllDown => Shortage::PoolDown { pool },
+        // Its members have left their service, for example for maintenance, and cannot be enabled here.
+        OutageCause::AllDisabled
+            if declared.is_some_and(|it| {
+                it.spec.members.is_empty()
+                    && it.spec.dns_members.is_empty()
+                    && it.spec.discovered_states.is_empty()
+                    && !it.spec.services.is_empty()
+            }) =>
+        {
+            Shortage::PoolUndiscovered { pool }
+        }
         OutageCause::AllDisabled => {
             let members: Vec<_> = status.members.iter().filter(|it| it.pool == pool).collect();
             let states: BTreeSet<_> = members.iter().map(|member| withheld(member)).collect();

@@ -34,7 +34,7 @@ pub struct DiscoveredMember {
     pub instance: String,
     /// Where it listens.
     pub address: SocketAddr,
-    /// Its weight in the source.
+    /// See `weight` of members.
     pub weight: u16,
     /// Whether it has left the service, and gets no new sessions.
     pub is_leaving: bool,
@@ -42,10 +42,9 @@ pub struct DiscoveredMember {
 
 impl DiscoveredMember {
     fn declared_by(&self, service: &PoolService) -> MemberSpec {
-        let weight = self.weight.saturating_mul(service.weight).min(MEMBER_WEIGHT_MAX);
         MemberSpec {
             name: Some(format!("{}@{}", self.instance, self.address)),
-            weight: if self.is_leaving { 0 } else { weight },
+            weight: if self.is_leaving { 0 } else { self.weight },
             connection_limit: service.connection_limit,
             admin_state: if self.is_leaving { AdminState::Draining } else { AdminState::Enabled },
             ..MemberSpec::new(self.address)

@@ -19,13 +19,14 @@ mod watcher;
 use std::sync::Arc;
 
 use axum::Router;
-use ballast_api::base::failure::Answer;
+use ballast_api::base::failure::{Answer, Failure};
 use ballast_api::context::app::App;
 use ballast_api::context::feature::{ObservedField, Problems, Selector};
 use ballast_api::{Feature, TaskGroup};
 use ballast_model::discovery::DiscoveryStatus;
+use ballast_model::plan::Warning;
 use ballast_model::status::{NodeReport, NodeStatus};
-use ballast_model::{AnyDraft, Config, FieldErrors, Kind, State};
+use ballast_model::{AnyDraft, Config, FieldErrors, Kind, State, message};
 use ballast_telemetry::Metrics;
 use ballast_telemetry::prometheus::families;
 use futures_util::future::BoxFuture;
@@ -76,6 +77,30 @@ impl Feature for Discovery {
         })
     }
 
+    fn check_change(&self, before: &State, after: &Config) -> Answer<()> {
+        if before.config.discovery_sources.is_empty() || before.config.sites.is_same(&after.sites) {
+            return Ok(());
+        }
+        let claims =
+            sites::claims(self.watcher.as_ref().map(|it| it.statuses()).unwrap_or_default().iter());
+        let Some(site) = sites::deleted_in_vain(&before.config, after, &claims) else {
+            return Ok(());
+        };
+        let detail = message!(
+            "discovery.site_still_claimed",
+            "a container still asks for site {site}, which would be created again without your settings; remove the container \
+             first, or set enabled to false",
+            site
+        );
+        Err(Failure::new(409, "not_able", "Managed by a controller", detail))
+    }
+
+    fn warnings(&self, config: &Config, is_edited: Selector<'_>) -> Vec<Warning> {
+        let sources =
+            config.discovery_sources.iter().filter(|it| is_edited(Kind::DiscoverySource, &it.name));
+        sources.filter_map(|it| sites::no_longer_allowed(config, &it.name)).collect()
+    }
+
     fn report(&self, status: &mut NodeStatus) {
         status.discovery = self.watcher.as_ref().map(|it| it.statuses()).unwrap_or_default();
     }
@@ -85,6 +110,7 @@ impl Feature for Discovery {
         for source in &mut status.discovery {
             source.services.retain(|it| sees(Kind::Pool, &it.pool));
             source.sites.clear();
+            source.available.clear();
         }
     }
 

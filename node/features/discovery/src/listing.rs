@@ -90,8 +90,8 @@ impl Instance {
     }
 }
 
-/// `ID.PLACE`, with the characters that a member's name can have. The place is a Consul node or a container's source.
-pub(crate) fn instance_name(id: &str, place: &str) -> String {
+/// Joins a Consul instance's ID and node, or a container's name and ID, with the characters that a member's name can have.
+pub(crate) fn instance_name(name: &str, suffix: &str) -> String {
     let plain = |text: &str| -> String {
         let is_plain = |it: char| it.is_ascii_alphanumeric() || "._-".contains(it);
         text.chars()
@@ -99,5 +99,5 @@ pub(crate) fn instance_name(id: &str, place: &str) -> String {
             .map(|it| if is_plain(it) { it } else { '_' })
             .collect()
     };
-    format!("{}.{}", plain(id), plain(place))
+    format!("{}.{}", plain(name), plain(suffix))
 }

@@ -8,11 +8,12 @@ use std::time::{Duration, Instant};
 
 use ballast_balance::DiscoveredMember;
 use ballast_model::discovery::ServiceStatus;
+use ballast_model::limits::MEMBER_WEIGHT_MAX;
 use ballast_model::{Message, PoolService, message};
 
 use crate::listing::{Condition, Instance, Listing};
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Members {
     present: Vec<DiscoveredMember>,
     /// Each with the end of its drain, oldest first.
@@ -93,6 +94,14 @@ impl Members {
                 why
             ));
         }
+        // Consul's weights go up to 65,535, so their ratios are kept instead.
+        let product = |weight: u16| u64::from(weight) * u64::from(service.weight);
+        let highest =
+            found.iter().map(|it| product(it.weight)).fold(MEMBER_WEIGHT_MAX.into(), u64::max);
+        for member in &mut found {
+            let scaled = (product(member.weight) * u64::from(MEMBER_WEIGHT_MAX)).div_ceil(highest);
+            member.weight = u16::try_from(scaled).unwrap_or(MEMBER_WEIGHT_MAX);
+        }
         found.sort_by(|one, other| one.instance.cmp(&other.instance));
         found
     }
@@ -143,7 +152,7 @@ mod tests {
                 service: name[..1].to_owned(),
                 tags: Vec::new(),
                 condition: *condition,
-                weight: 1,
+                weight: u16::from(*last) * 250,
                 location: Location::Own([10, 0, 0, *last].into()),
                 port: Some(80),
             });
@@ -186,6 +195,13 @@ mod tests {
         assert_eq!(after(&service, &[BOTH, &[], &[("b2", 1, NotReady)]]).1, "a2");
         assert_eq!(after(&service, &[BOTH, &[("a2", 2, Ready), ("b2", 1, Ready)]]).1, "a2");
         assert_eq!(after(&service, &[BOTH, &[("a3", 1, Ready)]]).1, "a3 a2-");
+    }
+
+    #[test]
+    fn large_weights_keep_their_ratio() {
+        let (members, _) =
+            after(&PoolService::new("s", "a"), &[&[("a1", 1, Ready), ("a4", 4, Ready)]]);
+        assert_eq!(members.all().iter().map(|it| it.weight).collect::<Vec<_>>(), [64, 256]);
     }
 
     #[test]

@@ -9,6 +9,9 @@ use ballast_model::{Config, Diagnostic};
 
 use crate::sites;
 
+/// Most refused domains in the status.
+const REFUSAL_MAX_COUNT: usize = 50;
+
 pub(crate) fn all(config: &Config, nodes: &[NodeReport]) -> Problems {
     let nodes = || nodes.iter().flat_map(|it| &it.status);
     let (mut causes, mut services) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
@@ -59,7 +62,7 @@ pub(crate) fn all(config: &Config, nodes: &[NodeReport]) -> Problems {
     } else {
         sites::plan(config, &claims, |_, _| false).refusals
     };
-    let faults = refusals.into_iter().map(|it| {
+    let faults = refusals.into_iter().take(REFUSAL_MAX_COUNT).map(|it| {
         let problem = DiscoveryProblem::SiteRefused {
             discovery_source: it.source,
             name: it.service,

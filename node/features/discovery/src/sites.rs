@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ballast_api::base::controlled::LABEL;
 use ballast_api::base::crypto::random_id;
 use ballast_model::discovery::{DiscoveryStatus, SiteClaim};
+use ballast_model::plan::Warning;
 use ballast_model::resource::Labels;
 use ballast_model::spec::discovery_source::{CONTROLLER, LabelSites};
 use ballast_model::spec::site::{ANY_DOMAIN, covers};
@@ -53,11 +54,11 @@ pub(crate) fn claims<'a>(sources: impl Iterator<Item = &'a DiscoveryStatus>) -> 
         .collect()
 }
 
-/// `is_over` is called for each part that no container asks for, with its service and settings, and says whether to remove it.
+/// `is_over` is called for each part that no container asks for, with its service and a delay in seconds, and says whether to remove it.
 pub(crate) fn plan(
     config: &Config,
     claims: &Claims,
-    mut is_over: impl FnMut((&str, &Part), &LabelSites) -> bool,
+    mut is_over: impl FnMut((&str, &Part), u32) -> bool,
 ) -> Plan {
     let settings_of = |source: &str| config.discovery_sources.get(source)?.spec.sites.as_ref();
     // A site is left alone if its sources no longer have `sites`, for example because an older file was applied.
@@ -75,6 +76,7 @@ pub(crate) fn plan(
         let is_shared = services.get(&*claim.service).is_none_or(|it| it.settings == settings);
         let owner = owners.get(&claim.domain).filter(|it| **it != &claim.service);
         let why = refusal(config, claim, settings, is_shared)
+            .or_else(|| bypass(config, &claim.service, source))
             .or_else(|| owner.map(|it| taken(&claim.domain, Kind::Site, it)));
         if let Some(why) = why {
             plan.refusals.push(Refusal {
@@ -93,7 +95,14 @@ pub(crate) fn plan(
     for (name, Service { settings, mut claimed }) in services {
         let source = claimed.iter().find_map(Part::source).cloned();
         let unclaimed: Vec<_> = parts(config, name).filter(|it| !claimed.contains(it)).collect();
-        claimed.extend(unclaimed.into_iter().filter(|it| !is_over((name, it), settings)));
+        // When a service is renamed, its domain must not stay with a site that has no containers.
+        let is_awaited = |part: &Part| {
+            let mut same =
+                claims.iter().filter(|(_, source)| settings_of(source) == Some(settings));
+            same.any(|(claim, _)| claim.service != name && Some(&claim.domain) == part.domain())
+        };
+        let delay_s = |part: &Part| if is_awaited(part) { 0 } else { settings.delete_after_s };
+        claimed.extend(unclaimed.into_iter().filter(|it| !is_over((name, it), delay_s(it))));
         let edits = edits(config, name, settings, &claimed);
         if edits.is_empty() {
             continue;
@@ -112,7 +121,6 @@ pub(crate) fn plan(
             (Err(_), None) => {}
         }
     }
-    plan.refusals.dedup_by(|one, other| one.service == other.service && one.source == other.source);
     plan
 }
 
@@ -197,6 +205,55 @@ fn refusal(
             && site.spec.domains.iter().any(|it| it != ANY_DOMAIN && covers(it, domain))
     });
     other.map(|it| taken(domain, Kind::Site, &it.name))
+}
+
+/// Refuses a new site for containers that someone has put into a pool, whose site may have protections.
+fn bypass(config: &Config, service: &str, source: &str) -> Option<Message> {
+    let url = |name: &str| config.discovery_sources.get(name).map(|it| &it.spec.url);
+    let is_same = |it: &PoolService| it.service == service && url(&it.source) == url(source);
+    let mut pools = config.pools.iter().take_while(|_| config.pools.get(service).is_none());
+    let pool = pools.find(|pool| pool.spec.services.iter().any(is_same))?;
+    Some(message!(
+        "discovery.service_in_use",
+        "{resource} already uses its containers, so add the domain to that pool's site instead",
+        resource = Message::resource(Kind::Pool, &pool.name)
+    ))
+}
+
+/// A site that a change deletes, and that the labels would create again.
+pub(crate) fn deleted_in_vain<'a>(
+    before: &Config,
+    after: &Config,
+    claims: &'a Claims,
+) -> Option<&'a String> {
+    let is_deleted = |name: &str| {
+        before.sites.get(name).is_some_and(|it| is_own(&it.labels))
+            && after.sites.get(name).is_none()
+    };
+    let mut deleted = claims.iter().map(|it| &it.0.service).filter(|it| is_deleted(it)).peekable();
+    deleted.peek()?;
+    let changes = plan(after, claims, |_, _| false).changes;
+    deleted.find(|it| changes.contains_key(*it))
+}
+
+/// Warns of the domains that a source's sites have, and that its settings do not allow.
+pub(crate) fn no_longer_allowed(config: &Config, source: &str) -> Option<Warning> {
+    let settings = config.discovery_sources.get(source)?.spec.sites.as_ref()?;
+    let pools = config
+        .pools
+        .iter()
+        .filter(|it| is_own(&it.labels) && it.spec.services.iter().any(|it| it.source == source));
+    let domains = pools.filter_map(|it| config.sites.get(&it.name)).flat_map(|it| &it.spec.domains);
+    let mut lost = domains.filter(|domain| !settings.domains.iter().any(|it| covers(it, domain)));
+    let domain = lost.next()?;
+    let message = message!(
+        "discovery.domains_revoked",
+        "sites.domains no longer allows {domain}, which will be removed in {seconds} s (domains affected: {count})",
+        domain,
+        seconds = settings.delete_after_s,
+        count = lost.count() + 1
+    );
+    Some(Warning::about("label_domains_revoked", Kind::DiscoverySource, source, message))
 }
 
 fn taken(domain: &str, kind: Kind, name: &str) -> Message {

@@ -138,7 +138,7 @@ impl Task {
         let sources: BTreeMap<_, _> = sources.collect();
         let mut wanted: BTreeMap<_, _> =
             sources.iter().map(|(name, it)| (((*name).clone(), None), it)).collect();
-        let (mut entries, published) =
+        let (entries, published) =
             (std::mem::take(&mut self.entries), Arc::clone(&self.members.borrow()));
         for pool in config.pools.iter() {
             for service in &pool.spec.services {
@@ -149,7 +149,23 @@ impl Task {
                 );
                 let stored =
                     || published.get(&key.0)?.get(&key.1).cloned().map(Members::remembered);
-                let members = entries.remove(&key).map_or_else(stored, |it| it.members);
+                // An entry whose tags, port or source were edited keeps its members until the source responds.
+                let mut of_pool = entries
+                    .range((pool.name.clone(), String::new())..)
+                    .take_while(|it| it.0.0 == pool.name);
+                let is_replaced =
+                    |it: &Entry| pool.spec.services.iter().all(|new| new.key() != it.service.key());
+                let edited = || {
+                    Some(
+                        of_pool
+                            .find(|it| {
+                                it.1.service.service == service.service && is_replaced(it.1)
+                            })?
+                            .1,
+                    )
+                };
+                let members =
+                    entries.get(&key).or_else(edited).map_or_else(stored, |it| it.members.clone());
                 wanted.insert(feed.clone(), source);
                 self.entries
                     .insert(key, Entry { service: service.clone(), feed, members, is_new: true });

@@ -53,6 +53,8 @@ pub(super) fn form(nodes: [String; 2]) -> AnyView {
     let submit = move |event: SubmitEvent| {
         event.prevent_default();
         is_tried.set(true);
+        warnings.set(Vec::new());
+        problem.set(None);
         let (Some(first), Some(second), None) = (address(0), address(1), fault(1)) else {
             return focus_first_fault();
         };

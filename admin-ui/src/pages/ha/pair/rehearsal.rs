@@ -53,6 +53,7 @@ pub(super) fn draw(desk: Desk, is_ready: Signal<bool>, has_passed: RwSignal<bool
         });
     };
     let disabled = Signal::derive(move || !is_ready.get() || !desk.session.may(Role::Operator));
+    let is_blocked = move || !busy.get() && !is_ready.get() && !desk.groups.with(Vec::is_empty);
     let moves = move || {
         Some(report.get())
             .filter(|it| !it.moves.is_empty())
@@ -76,6 +77,8 @@ pub(super) fn draw(desk: Desk, is_ready: Signal<bool>, has_passed: RwSignal<bool
     view! {
         <p class="quiet">{tr!("The test moves each address to the other node for 15 seconds and then back, which closes long-lived connections. It checks the ports of the virtual servers that exist, so repeat it after you add one. To test your network too, ping both addresses from a client meanwhile.")}</p>
         <div><Button look=Look::Primary symbol=Symbol::Move busy disabled press text=tr!("Run the failover test") /></div>
+        <Show when=move || busy.get()><p role="status">{tr!("Keep this page open until the addresses have moved back.")}</p></Show>
+        <Show when=is_blocked><p class="quiet">{tr!("Fix the problems in step 2 first.")}</p></Show>
         {outages}
         {moves}
         {failure}

@@ -156,7 +156,11 @@ pub(crate) fn would_be_empty(
                 other.admin_state = AdminState::Draining;
             }
         }
-        views.iter().any(|seen| remaining_count(&spec, name, seen) == Some(0))
+        views.iter().any(|seen| {
+            let staying =
+                seen.iter().filter(|it| it.member == *name || !leaving.contains(&it.member));
+            remaining_count(&spec, name, &staying.cloned().collect::<Vec<_>>()) == Some(0)
+        })
     };
     leaving.iter().any(is_last) && !servers_of(config, &pool.name).is_empty()
 }

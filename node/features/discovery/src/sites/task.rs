@@ -49,7 +49,7 @@ async fn reconcile(app: &App, before: &Unclaimed) -> Unclaimed {
         reports.iter().all(|node| node.iter().any(|it| it.name == *name && it.is_connected))
     };
     let (now, mut unclaimed) = (Instant::now(), Unclaimed::new());
-    let plan = plan(config, &claims(reports.iter().flatten()), |(service, part), settings| {
+    let plan = plan(config, &claims(reports.iter().flatten()), |(service, part), delay_s| {
         let sources = config.pools.get(service).into_iter().flat_map(|it| &it.spec.services);
         if !sources.map(|it| &it.source).all(is_read) {
             return false;
@@ -57,7 +57,7 @@ async fn reconcile(app: &App, before: &Unclaimed) -> Unclaimed {
         let key = (service.to_owned(), part.clone());
         let since = before.get(&key).copied().unwrap_or(now);
         unclaimed.insert(key, since);
-        (now - since).as_secs() >= u64::from(settings.delete_after_s)
+        (now - since).as_secs() >= u64::from(delay_s)
     });
     for (service, edits) in plan.changes {
         if !write(app, &service, edits).await {

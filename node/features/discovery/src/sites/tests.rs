@@ -30,6 +30,7 @@ fn config() -> Config {
         (Kind::DiscoverySource, source("a", "*.test")),
         (Kind::DiscoverySource, source("b", "*.test")),
         (Kind::DiscoverySource, source("c", "*.c.test")),
+        (Kind::Pool, json!({ "name": "pay", "spec": { "services": [{ "source": "b", "service": "payroll" }] } })),
     ]
     .into_iter()
     .fold(Config::default(), |config, (kind, document)| with(&config, kind, document))
@@ -42,7 +43,7 @@ fn apply(config: &Config, claims: &[&str], is_over: bool) -> (Config, Vec<String
             it.split(' ').map(str::to_owned).collect::<Vec<_>>().try_into().unwrap();
         (SiteClaim { service, domain }, source)
     });
-    let plan = plan(config, &claims.collect(), |_, _| is_over);
+    let plan = plan(config, &claims.collect(), |_, delay_s| is_over || delay_s == 0);
     let config = plan
         .changes
         .values()
@@ -67,6 +68,7 @@ fn labels_take_nothing_from_anyone_else() {
         ("a x pay.hr.test", "domain_taken"),
         ("a aaa shop.test", "domain_taken"),
         ("a bank x.test", "name_taken"),
+        ("a payroll x.test", "service_in_use"),
         ("a own x.test", "name_taken"),
         ("c shop shop.c.test", "name_taken"),
     ] {
@@ -98,6 +100,23 @@ fn a_site_has_the_union_of_the_claims_and_loses_parts_only_after_the_delay() {
     assert_eq!((&*domains(&one, "shop"), sources(&one)), ("www.test", 1));
     let (none, _) = apply(&one, &[], true);
     assert!(none.sites.get("shop").is_none() && none.pools.get("shop").is_none());
+}
+
+#[test]
+fn a_renamed_service_gets_its_domain_without_the_delay() {
+    let steps = ["a old x.test", "a new x.test", "a new x.test"];
+    let config = steps.iter().fold(config(), |config, claim| apply(&config, &[claim], false).0);
+    assert_eq!((&*domains(&config, "old"), &*domains(&config, "new")), ("", "x.test"));
+}
+
+#[test]
+fn narrowing_the_allowed_domains_is_a_warning() {
+    let (config, _) = apply(&config(), &["a shop shop.test"], false);
+    assert!(no_longer_allowed(&config, "a").is_none());
+    assert!(
+        no_longer_allowed(&with(&config, Kind::DiscoverySource, source("a", "*.tset")), "a")
+            .is_some()
+    );
 }
 
 #[test]

@@ -13,6 +13,9 @@ use crate::listing::{Condition, Instance, Listing, Location, instance_name};
 /// Most characters of a label's entry. It is longer than any valid name or domain.
 const ENTRY_MAX_CHARS: usize = 256;
 
+/// How much of its ID is in a member's name. A new container with the same name must not inherit a drain.
+const SHORT_ID_BYTES: usize = 8;
+
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct Container {
@@ -58,7 +61,7 @@ impl Container {
         host: IpAddr,
         is_fit: bool,
     ) {
-        let service = self.list("ballast.service").next().unwrap_or_default();
+        let service: String = self.label("ballast.service").chars().take(ENTRY_MAX_CHARS).collect();
         if !service.is_empty() {
             listing.available.insert(service.clone());
         }
@@ -78,7 +81,7 @@ impl Container {
         listing.instances.push(Instance {
             name: instance_name(
                 names.find(|it| !it.contains('/')).unwrap_or(&self.id),
-                &source.name,
+                self.id.get(..SHORT_ID_BYTES).unwrap_or(&self.id),
             ),
             service,
             tags: self.list("ballast.tags").collect(),
@@ -89,16 +92,20 @@ impl Container {
             },
             weight: 1,
             location: self.location(&source.spec, host),
-            port: match self.list("ballast.port").next() {
-                Some(label) => label.parse().ok(),
-                None => exposed.first().copied().filter(|_| exposed.len() == 1),
+            port: match self.label("ballast.port") {
+                "" => exposed.first().copied().filter(|_| exposed.len() == 1),
+                label => label.parse().ok(),
             },
         });
     }
 
+    fn label(&self, name: &str) -> &str {
+        self.labels.as_ref().and_then(|it| it.get(name)).map_or("", |it| it.trim())
+    }
+
     /// The entries of a label, which commas or spaces separate.
     fn list(&self, label: &str) -> impl Iterator<Item = String> {
-        let value = self.labels.as_ref().and_then(|it| it.get(label)).map_or("", String::as_str);
+        let value = self.label(label);
         let entries =
             value.split(|it: char| it == ',' || it.is_whitespace()).filter(|it| !it.is_empty());
         entries.map(|it| it.chars().take(ENTRY_MAX_CHARS).collect())

@@ -155,13 +155,16 @@ async fn gather_for(app: &App, is_complete: bool) -> ClusterStatus {
     diagnostics.extend(unconfirmed::problems(app, &snapshot).await);
     diagnostics.extend(identity::problems(&snapshot.state));
     diagnostics.extend(audit);
+    // Behind a firewall, a leader can replicate to this node and still not receive its writes.
+    let is_leader_silent =
+        nodes.iter().any(|it| Some(&it.name) == leader.as_ref() && it.status.is_none());
     ClusterStatus {
         actions: Vec::new(),
         action_count: 0,
         cluster_name: snapshot.state.cluster.name.clone(),
         index: snapshot.index,
         leader,
-        writable: raft.has_quorum && raft.leader_id.is_some(),
+        writable: raft.has_quorum && raft.leader_id.is_some() && !is_leader_silent,
         problems: sentences(&diagnostics),
         diagnostics,
         nodes,

@@ -193,3 +193,16 @@ async fn a_node_that_restarts_behind_a_firewall_takes_no_group() -> Result<()> {
     ensure!(!node.log()[logged_bytes..].contains("→ Active"), "it took a group");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_that_cannot_reach_its_leader_is_not_writable() -> Result<()> {
+    let world = World::start(1).await?;
+    let leader = world.cluster.leader().await?;
+    let node = &world.cluster.nodes[leader];
+    let chain = "add table inet t; add chain inet t c { type filter hook input priority 0; }";
+    let rule = format!("add rule inet t c tcp dport {} drop", node.cluster_address().port());
+    nft(node.host(), &format!("{chain}; {rule}")).await?;
+    let status = world.cluster.client_of(usize::from(leader == 0)).status().await?;
+    ensure!(!status.writable || status.leader.as_deref() != Some(node.name()), "{status:?}");
+    Ok(())
+}

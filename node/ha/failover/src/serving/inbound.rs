@@ -35,7 +35,7 @@ const INTERVAL: Duration = Duration::from_secs(2);
 const CONNECT_LIMIT: Duration = Duration::from_millis(1_500);
 const ASK_TIMEOUT: Duration = Duration::from_secs(3);
 /// How often a group that is dead on every node is tried on the next one.
-const RETRY_TIME: Duration = Duration::from_secs(30);
+const RETRY_TIME: Duration = Duration::from_secs(10);
 /// Failures in a row that make a fault.
 const FALL_COUNT: u32 = 3;
 /// Most virtual servers that are tested at one turn.
@@ -391,7 +391,13 @@ pub(crate) async fn respond(
         listeners.difference(&passed).map(SocketAddr::ip).filter(|it| floating.contains(it));
     let devices = Arc::clone(&inner.published.load().devices);
     let has_routes = own_routes::lead_to(failed.collect(), &devices).await;
-    let is_impaired = inner.published.load().groups.iter().any(|it| it.layout.is_impaired());
+    // A firewall that drops the owner's advertisements probably drops its replies to this test too.
+    let is_impaired = inner
+        .published
+        .load()
+        .groups
+        .iter()
+        .any(|it| it.layout.is_impaired() || it.unheard.is_some());
     if was_local
         || is_local()
         || is_impaired

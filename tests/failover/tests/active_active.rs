@@ -2,8 +2,10 @@
 
 use anyhow::{Context, Result, ensure};
 use ballast_client::WriteOptions;
-use ballast_model::{Draft, Failback, Persistence, Protocol, TrafficGroupSpec, VirtualServerSpec};
-use ballast_test_support::{process, wait_for};
+use ballast_model::{
+    Draft, Failback, NodeRole, Persistence, Protocol, TrafficGroupSpec, VirtualServerSpec,
+};
+use ballast_test_support::{NodeOptions, process, wait_for};
 use ballast_tests_failover::{LIMIT, PORT, VRID, World};
 
 use crate::serving_listeners::nft;
@@ -12,7 +14,10 @@ use crate::serving_replies::patient_client;
 const GROUPS: [(&str, u8); 2] = [("one", 100), ("two", 101)];
 
 async fn active_active(failback: Failback) -> Result<World> {
-    let world = World::start(3).await?;
+    with_groups(World::start(3).await?, failback).await
+}
+
+async fn with_groups(world: World, failback: Failback) -> Result<World> {
     for (index, (name, last)) in GROUPS.into_iter().enumerate() {
         let vrid = VRID + u8::try_from(index)?;
         let mut group = TrafficGroupSpec::new(vrid, [world.address(last).into()]);
@@ -173,14 +178,24 @@ async fn a_node_that_reaches_nothing_releases_the_addresses_that_another_has() -
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_restarts_behind_a_firewall_takes_no_group() -> Result<()> {
+async fn a_node_that_restarts_behind_a_firewall_takes_no_group_and_keeps_none() -> Result<()> {
     let mut world = active_active(Failback { enabled: true, delay_s: 0 }).await?;
+    let server = VirtualServerSpec::new(
+        Protocol::Http,
+        (std::net::Ipv4Addr::UNSPECIFIED, PORT).into(),
+        "web",
+    );
+    world
+        .cluster
+        .client()
+        .put(&Draft::new("web", server), &WriteOptions::new().wait_applied())
+        .await?;
     world.wait_for_holder(world.address(GROUPS[1].1), 1).await?;
     world.cluster.nodes[1].sigterm(LIMIT).await?;
     let node = &mut world.cluster.nodes[1];
     let chain = "add table inet t; add chain inet t c { type filter hook input priority 0; }";
     let rules = format!(
-        "add rule inet t c meta l4proto 112 drop; add rule inet t c tcp dport {} drop",
+        "add rule inet t c meta l4proto 112 drop; add rule inet t c tcp dport {{ {PORT}, {} }} drop",
         node.cluster_address().port()
     );
     nft(node.host(), &format!("{chain}; {rules}")).await?;
@@ -191,6 +206,41 @@ async fn a_node_that_restarts_behind_a_firewall_takes_no_group() -> Result<()> {
     })
     .await?;
     ensure!(!node.log()[logged_bytes..].contains("→ Active"), "it took a group");
+
+    // The listeners are tested every 2 s. The other node then gets the groups, but must give them back.
+    let address = world.address(GROUPS[0].1);
+    let probe = patient_client(&world.client, address).await?;
+    probe.wait_for_answers(60, LIMIT).await?;
+    drop(probe);
+    world.cluster.nodes[0].sigterm(LIMIT).await?;
+    world.wait_for_holder(address, 1).await?;
+    world.cluster.nodes[0].start()?;
+    let is_back = async || world.holders(address).is_ok_and(|it| it == [0]);
+    wait_for("the group to return", LIMIT * 2, is_back).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_group_fails_back_to_a_node_that_accepts_no_connection() -> Result<()> {
+    let pair = ["node-1", "node-2"].map(|name| (name, NodeOptions::new(NodeRole::Traffic)));
+    let world = World::with_nodes(&pair, 1).await?;
+    let mut world = with_groups(world, Failback { enabled: true, delay_s: 8 }).await?;
+    let address = world.address(GROUPS[1].1);
+    world.wait_for_holder(address, 1).await?;
+    world.cluster.nodes[1].sigterm(LIMIT).await?;
+    let node = &mut world.cluster.nodes[1];
+    let chain = "add table inet t; add chain inet t c { type filter hook input priority 0; }";
+    let rule = format!("add rule inet t c tcp dport {} drop", node.cluster_address().port());
+    nft(node.host(), &format!("{chain}; {rule}")).await?;
+    node.start()?;
+    wait_for("the failback to be suspended", LIMIT, async || {
+        let status = world.cluster.client_of(1).ha().await;
+        format!("{status:?}").contains("no other node can connect to it")
+    })
+    .await?;
+    ensure!(world.holders(address)? == [0], "the group has moved");
+
+    nft(world.cluster.nodes[1].host(), "delete table inet t").await?;
+    world.wait_for_holder(address, 1).await?;
     Ok(())
 }
 

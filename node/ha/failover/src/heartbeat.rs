@@ -118,6 +118,8 @@ pub(crate) struct Heard {
     reports: BTreeMap<u64, LastReport>,
     /// When a node last refused to report, and its ID.
     refusal: Option<(Instant, u64)>,
+    /// Since when this node has received reports without sending one.
+    unasked_since: Option<Instant>,
 }
 
 #[derive(Debug)]
@@ -230,6 +232,7 @@ pub(crate) async fn report(Extract(inner): Extract<Arc<Inner>>) -> Result<Body, 
             () = stop.cancelled() => true,
             () = inner.report_is_due(due) => false,
         };
+        inner.heard.lock().unwrap_or_else(PoisonError::into_inner).unasked_since = None;
         let heartbeat = inner.heartbeat();
         let interval = Duration::from_millis(heartbeat.interval_ms.into());
         // Nothing follows the last one, which tells what has become of the groups: the next would be due past the end.
@@ -309,6 +312,15 @@ impl Inner {
         all.filter(|(_, since)| since.elapsed() >= RIVALRY_LIMIT).map(|it| it.0.clone()).collect()
     }
 
+    /// Whether this node can connect to another one, but none connects to it. A firewall probably drops its clients too.
+    pub(crate) fn is_unreachable(&self) -> bool {
+        let heard = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
+        heard.unasked_since.is_some_and(|since| {
+            let is_later = |it: &LastReport| it.at > since + SILENCE_LIMIT;
+            heard.reports.values().any(|it| is_later(it) && it.at.elapsed() < SILENCE_LIMIT)
+        })
+    }
+
     /// What node `id` said; its certificate says that it was that one.
     fn take_heartbeat(&self, id: u64, heartbeat: Heartbeat) {
         {
@@ -321,6 +333,8 @@ impl Inner {
                 groups.filter(|it| it.state == State::Active).map(|it| it.group.clone()).collect();
             let (at, interval_ms) = (Instant::now(), heartbeat.interval_ms);
             let mut heard = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
+            let is_continuous = heard.reports.values().any(|it| it.at.elapsed() < SILENCE_LIMIT);
+            heard.unasked_since = heard.unasked_since.filter(|_| is_continuous).or(Some(at));
             let before = heard.reports.remove(&id).map(|it| it.outranks_since).unwrap_or_default();
             let outranked =
                 heartbeat.groups.iter().take(GROUP_MAX_COUNT).filter(|it| self.is_rival_of(it));

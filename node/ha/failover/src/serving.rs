@@ -57,6 +57,8 @@ const GRACE: Duration = Duration::from_secs(2);
 const ATTRACTS_AFTER: Duration = Duration::from_secs(2);
 /// A node tests the pools for this long before a failback, which is enough to find a fault and compare it.
 const FAILBACK_TEST_US: u64 = 5_000_000;
+/// The longest extra failback delay that the state machine takes.
+pub(crate) const FAILBACK_SUSPENDED: Duration = Duration::from_millis(u32::MAX as u64);
 /// The shortest time between two announcements that recoveries cause.
 const REANNOUNCE_PAUSE: Duration = Duration::from_secs(3);
 
@@ -248,8 +250,14 @@ impl Inner {
         [&serving.problems[..], of_clients.unwrap_or(&serving.unanswered)].concat()
     }
 
-    /// By group: how much longer this node waits before a failback, because it has failed soon after earlier ones.
+    /// By group: how much longer this node waits before a failback, because it has failed soon after earlier ones, or because
+    /// no node can reach it.
     pub(crate) fn failback_extras(&self) -> BTreeMap<String, Duration> {
+        if self.is_unreachable() {
+            let snapshot = self.snapshot.load();
+            let groups = snapshot.state.config.vrrp_groups();
+            return groups.map(|it| (it.name.clone(), FAILBACK_SUSPENDED)).collect();
+        }
         let (serving, now) = (self.serving(), Instant::now());
         serving.damping.iter().map(|(group, it)| (group.clone(), it.failback_extra(now))).collect()
     }

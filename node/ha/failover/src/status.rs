@@ -169,6 +169,11 @@ fn wait_status(
             let takeover_count = TAKEOVER_MAX_COUNT;
             hindered(WaitKind::Brake, Hindrance::TakeoverPaused { takeover_count })
         }
+        Wait::Failback { left } if left > crate::serving::FAILBACK_SUSPENDED / 2 => passing(
+            WaitKind::Failback,
+            "the node is preferred, but no other node can connect to it; check its firewall",
+            None,
+        ),
         Wait::Failback { left } => {
             let message = "the node is preferred and is waiting for the failback delay";
             passing(WaitKind::Failback, message, Some(left))

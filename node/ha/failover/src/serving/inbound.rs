@@ -181,6 +181,14 @@ impl Inbound {
         }
     }
 
+    /// Makes the failures of a group's listeners count when this node gets the group, although they have never passed.
+    fn distrust(&mut self, group: &str) {
+        for (_, server) in self.servers.iter_mut().filter(|it| it.0.0 == group) {
+            server.is_unproven = true;
+            server.failures.values_mut().for_each(|it| *it = it.or(Some(0)));
+        }
+    }
+
     /// Whether the last test of some listener has failed.
     pub(super) fn has_suspects(&self) -> bool {
         self.servers.values().any(|it| it.is_current && it.is_suspect())
@@ -318,11 +326,18 @@ async fn test(inner: &Inner) -> Option<()> {
     let other = inner.peer_ids().into_iter().find(|id| inner.hears(*id));
     // A node that also has one of the addresses cannot test it, and would refuse to test the other groups too.
     let contested = other.map(|id| inner.groups_owned_by(id)).unwrap_or_default();
+    let is_unreachable = inner.is_unreachable();
     let (due, listeners) = {
         let (snapshot, unbound, mut serving) =
             (inner.snapshot.load(), inner.view.not_listening(), inner.serving());
         let inbound = &mut serving.inbound;
         inbound.follow(snapshot.index, &snapshot.state.config);
+        // A standby that receives no advertisements or connections cannot test the owner. Its firewall may drop clients too.
+        let published = inner.published.load();
+        let deaf = published.groups.iter().filter(|it| {
+            (it.unheard.is_some() || is_unreachable) && it.view.state == State::Backup
+        });
+        deaf.for_each(|it| inbound.distrust(&it.name));
         let is_testable = |(group, server): &Key| {
             other.is_some() && !contested.contains(group) && !unbound.contains(server)
         };

@@ -18,7 +18,8 @@ const DEVICES: &str = "ip link set lo up; ip link add eth0 type veth peer name e
                        ip address add 192.0.2.1/24 dev eth0; \
                        ip address add 2001:db8::1/64 dev eth0 nodad; \
                        ip address add 192.0.2.2/32 dev lo; \
-                       ip link set eth1 up; ip link set eth0 up; ";
+                       ip link set eth1 up; ip link set eth0 up; \
+                       timeout 60 sh -c 'until ip link show eth0 | grep -q \"state UP\"; do sleep 0.02; done'; ";
 
 /// Runs it after `prepare`, in a namespace where eth0 is 192.0.2.1.
 fn check(directory: &Path, prepare: &str, arguments: &str) -> Output {

@@ -36,6 +36,11 @@ mod rollback;
 const REFUSED: &str = "refused";
 /// The label of resources that a controller owns.
 const CONTROLLER_LABEL: &str = "ballast.lb/controller";
+
+/// Sites from container labels keep what users add to them, so those edits belong in the history.
+fn keeps_no_edits(controller: &String) -> bool {
+    controller != ballast_model::spec::discovery_source::CONTROLLER
+}
 /// The base weight of an [`Event`], regardless of the number of resources.
 const EVENT_WEIGHT: usize = 200;
 
@@ -115,7 +120,8 @@ impl Event {
                     .into_iter()
                     .filter_map(|config| config.resource(it.kind, &it.name));
                 it.kind.is_declarable()
-                    && versions.all(|it| it.labels().contains_key(CONTROLLER_LABEL))
+                    && versions
+                        .all(|it| it.labels().get(CONTROLLER_LABEL).is_some_and(keeps_no_edits))
             });
         Self {
             is_by_controller,

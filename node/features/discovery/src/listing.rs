@@ -17,6 +17,8 @@ pub(crate) struct Listing {
     /// The names of the source's services.
     pub(crate) available: BTreeSet<String>,
     pub(crate) claims: BTreeSet<SiteClaim>,
+    /// Whether an instance that is missing has certainly stopped. A catalog may only have lost or hidden it.
+    pub(crate) is_complete: bool,
 }
 
 /// A container, or a registration in Consul.

@@ -1,7 +1,7 @@
 //! The members that one pool has from one service. Pure.
 //!
-//! Invariant: a listing without a usable instance removes no member, unless the member is in maintenance or its address now
-//! belongs to another instance.
+//! Invariant: a listing without a usable instance removes no member, unless the member is in maintenance, is known to have
+//! stopped, or has lost its address to another instance.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -13,8 +13,13 @@ use ballast_model::{Message, PoolService, message};
 
 use crate::listing::{Condition, Instance, Listing};
 
+/// How much longer a member that has left stays if an operator has taken it out of service. A drain waits for its requests.
+const HELD_TIME: Duration = Duration::from_secs(3_600);
+
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Members {
+    /// The instances that an operator has taken out of service.
+    pub(crate) held: BTreeSet<String>,
     present: Vec<DiscoveredMember>,
     /// Each with the end of its drain, oldest first.
     leaving: Vec<(DiscoveredMember, Instant)>,
@@ -30,18 +35,24 @@ impl Members {
 
     pub(crate) fn update(&mut self, service: &PoolService, listing: &Listing, now: Instant) {
         let mut found = self.usable(service, listing);
+        let condition = |member: &DiscoveredMember| {
+            listing.instances.iter().find(|it| it.name == member.instance).map(|it| it.condition)
+        };
+        let has_stopped =
+            |member: &DiscoveredMember| listing.is_complete && condition(member).is_none();
         self.is_empty = found.is_empty() && self.ignored.is_empty();
-        if found.is_empty() {
-            let is_withdrawn = |member: &DiscoveredMember| {
-                let mut all = listing.instances.iter();
-                all.any(|it| it.name == member.instance && it.condition == Condition::Maintenance)
-            };
-            found.extend(
-                self.present
+        if found.iter().all(|it| self.held.contains(&it.instance)) {
+            let kept = self.present.iter().filter(|member| {
+                found
                     .iter()
-                    .filter(|it| !is_withdrawn(it) && !is_reused(it, listing))
-                    .cloned(),
-            );
+                    .all(|it| it.instance != member.instance && it.address != member.address)
+                    && condition(member) != Some(Condition::Maintenance)
+                    && !has_stopped(member)
+                    && !is_reused(member, listing)
+            });
+            let kept: Vec<_> = kept.cloned().collect();
+            self.is_empty |= !kept.is_empty() && self.ignored.is_empty();
+            found.extend(kept);
         }
         let addresses: BTreeSet<_> = found.iter().map(|it| it.address).collect();
         let until = now + Duration::from_secs(service.drain_s.into());
@@ -49,9 +60,31 @@ impl Members {
         self.leaving.extend(
             before.into_iter().map(|it| (DiscoveredMember { is_leaving: true, ..it }, until)),
         );
-        self.leaving.retain(|(it, _)| !addresses.contains(&it.address) && !is_reused(it, listing));
+        self.leaving.retain(|(it, _)| {
+            // Its persistent sessions would fail.
+            let is_broken = has_stopped(it) || condition(it) == Some(Condition::NotReady);
+            (!is_broken || self.held.contains(&it.instance) && !has_stopped(it))
+                && !addresses.contains(&it.address)
+                && !is_reused(it, listing)
+        });
         let excess_count = self.leaving.len().saturating_sub(service.instance_max_count as usize);
         self.leaving.drain(..excess_count);
+    }
+
+    /// Removes the members that `own` no longer lists, and whose address an instance in another listing has.
+    pub(crate) fn remove_reused<'a>(
+        &mut self,
+        own: &Listing,
+        others: &(impl Iterator<Item = &'a Listing> + Clone),
+    ) {
+        let is_kept = |member: &DiscoveredMember| {
+            own.instances.iter().any(|it| it.name == member.instance)
+                || !others.clone().any(|it| is_reused(member, it))
+        };
+        if self.is_empty {
+            self.present.retain(is_kept);
+        }
+        self.leaving.retain(|it| is_kept(&it.0));
     }
 
     /// The ready instances that fit into the pool. Notes why the others do not.
@@ -108,8 +141,11 @@ impl Members {
 
     /// Removes the members whose drain has ended. Returns when the next one ends.
     pub(crate) fn expire(&mut self, now: Instant) -> Option<Instant> {
-        self.leaving.retain(|(_, until)| *until > now);
-        self.leaving.iter().map(|it| it.1).min()
+        let end = |(member, until): &(DiscoveredMember, Instant)| {
+            if self.held.contains(&member.instance) { *until + HELD_TIME } else { *until }
+        };
+        self.leaving.retain(|it| end(it) > now);
+        self.leaving.iter().map(end).min()
     }
 
     pub(crate) fn all(&self) -> Vec<DiscoveredMember> {
@@ -145,7 +181,7 @@ mod tests {
     /// The members after each listing. An instance is its name, the last octet of its address, and its condition. Its
     /// service is the first letter of its name. A member that is leaving has a `-`.
     fn after(service: &PoolService, listings: &[&[(&str, u8, Condition)]]) -> (Members, String) {
-        let mut members = Members::default();
+        let mut members = Members { held: ["a9".to_owned()].into(), ..Members::default() };
         for listing in listings {
             let instances = listing.iter().map(|(name, last, condition)| Instance {
                 name: (*name).to_owned(),
@@ -170,9 +206,9 @@ mod tests {
     #[test]
     fn an_instance_that_leaves_is_drained_and_then_removed() {
         let service = PoolService::new("s", "a");
-        let (mut members, names) =
-            after(&service, &[BOTH, &[("a1", 1, NotReady), ("a2", 2, Ready)]]);
+        let (mut members, names) = after(&service, &[BOTH, &[("a2", 2, Ready)]]);
         assert_eq!(names, "a2 a1-");
+        assert_eq!(after(&service, &[BOTH, &[("a1", 1, NotReady), ("a2", 2, Ready)]]).1, "a2");
         let end = members.expire(Instant::now()).unwrap();
         assert_eq!((members.expire(end), members.all().len()), (None, 1));
         assert_eq!(after(&service, &[BOTH, &[("a2", 2, Ready)], BOTH]).1, "a1 a2");
@@ -195,6 +231,15 @@ mod tests {
         assert_eq!(after(&service, &[BOTH, &[], &[("b2", 1, NotReady)]]).1, "a2");
         assert_eq!(after(&service, &[BOTH, &[("a2", 2, Ready), ("b2", 1, Ready)]]).1, "a2");
         assert_eq!(after(&service, &[BOTH, &[("a3", 1, Ready)]]).1, "a3 a2-");
+    }
+
+    #[test]
+    fn a_drained_instance_is_no_reason_to_remove_the_last_other_one_and_outlasts_its_drain_time() {
+        let (service, both) = (PoolService::new("s", "a"), [("a1", 1, Ready), ("a9", 9, Ready)]);
+        assert_eq!(after(&service, &[&both, &[("a1", 1, NotReady), both[1]]]).1, "a9 a1");
+        let (mut members, _) = after(&service, &[&both, &both[..1]]);
+        members.expire(Instant::now() + Duration::from_secs(600));
+        assert_eq!(members.all().len(), 2);
     }
 
     #[test]

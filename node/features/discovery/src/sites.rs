@@ -305,7 +305,16 @@ fn edits(config: &Config, name: &str, settings: &LabelSites, parts: &BTreeSet<Pa
                 }
         });
         if is_site_edited || is_pool_edited {
-            return Vec::new();
+            let is_revoked = |site: &&Resource<SiteSpec>| {
+                site.spec
+                    .domains
+                    .iter()
+                    .any(|domain| !settings.domains.iter().any(|it| covers(it, domain)))
+            };
+            let Some(revoked) = site.filter(is_revoked) else { return Vec::new() };
+            let mut disabled = revoked.spec.clone();
+            disabled.enabled = false;
+            return put(name, site, disabled, AnyDraft::Site).into_iter().collect();
         }
         return site.map(delete).into_iter().chain(pool.map(delete)).collect();
     }

@@ -2,7 +2,7 @@
 //!
 //! Invariant: nothing here needs a quorum, and a feed that fails changes no member.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::path::Path;
 use std::sync::Arc;
@@ -54,6 +54,8 @@ struct Entry {
     feed: FeedKey,
     /// None until there is a result, unless the previous process had members.
     members: Option<Members>,
+    /// The instances that an operator has taken out of service.
+    held: BTreeSet<String>,
     is_new: bool,
 }
 
@@ -167,8 +169,16 @@ impl Task {
                 let members =
                     entries.get(&key).or_else(edited).map_or_else(stored, |it| it.members.clone());
                 wanted.insert(feed.clone(), source);
-                self.entries
-                    .insert(key, Entry { service: service.clone(), feed, members, is_new: true });
+                let held = pool
+                    .spec
+                    .discovered_states
+                    .iter()
+                    .map(|it| pool.spec.identity_of(&it.member).to_owned())
+                    .collect();
+                self.entries.insert(
+                    key,
+                    Entry { service: service.clone(), feed, members, held, is_new: true },
+                );
             }
         }
         self.feeds.retain(|key, feed| wanted.get(key).is_some_and(|it| it.is_same(&feed.source)));
@@ -189,11 +199,17 @@ impl Task {
         for entry in self.entries.values_mut() {
             let Some((Some(result), is_changed)) = results.get(&entry.feed) else { continue };
             let members = entry.members.get_or_insert_default();
-            if let Ok(listing) = result
-                && (std::mem::take(&mut entry.is_new) || *is_changed)
-            {
+            members.held.clone_from(&entry.held);
+            let Ok(listing) = result else { continue };
+            if std::mem::take(&mut entry.is_new) || *is_changed {
                 members.update(&entry.service, listing, now);
             }
+            let others =
+                results.iter().filter(|(key, _)| key.0 == entry.feed.0 && ***key != entry.feed);
+            members.remove_reused(
+                listing,
+                &others.filter_map(|(_, it)| it.0.as_ref()?.as_deref().ok()),
+            );
         }
         self.entries.values_mut().filter_map(|it| it.members.as_mut()?.expire(now)).min()
     }

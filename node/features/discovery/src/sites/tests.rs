@@ -130,6 +130,12 @@ fn an_edited_site_keeps_its_settings_and_is_never_deleted() {
         (&*domains(&config, "shop"), config.sites.get("shop").unwrap().spec.body_max_bytes),
         ("www.test", Some(5))
     );
+    let (config, _) = apply(
+        &with(&config, Kind::DiscoverySource, source("a", "*.other")),
+        &["a shop www.test"],
+        true,
+    );
+    assert!(!config.sites.get("shop").unwrap().spec.enabled, "its domain is no longer allowed");
 }
 
 #[test]

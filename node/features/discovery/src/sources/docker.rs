@@ -79,7 +79,7 @@ async fn list(
     let host = endpoint.host_address().await?;
     let mut stopping = events.stopping.lock().unwrap_or_else(PoisonError::into_inner);
     stopping.retain(|_, at| at.elapsed() < STOP_TIME);
-    let mut listing = Listing::default();
+    let mut listing = Listing { is_complete: !all.is_empty(), ..Listing::default() };
     for container in all {
         let is_fit = !stopping.contains_key(&container.id)
             && unhealthy.iter().all(|it| it.id != container.id);

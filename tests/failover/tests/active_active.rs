@@ -17,6 +17,12 @@ async fn active_active(failback: Failback) -> Result<World> {
     with_groups(World::start(3).await?, failback).await
 }
 
+/// Without a witness, so that a node cannot catch up while it cannot connect to the other.
+async fn pair() -> Result<World> {
+    let pair = ["node-1", "node-2"].map(|name| (name, NodeOptions::new(NodeRole::Traffic)));
+    with_groups(World::with_nodes(&pair, 1).await?, Failback { enabled: true, delay_s: 8 }).await
+}
+
 async fn with_groups(world: World, failback: Failback) -> Result<World> {
     for (index, (name, last)) in GROUPS.into_iter().enumerate() {
         let vrid = VRID + u8::try_from(index)?;
@@ -178,24 +184,14 @@ async fn a_node_that_reaches_nothing_releases_the_addresses_that_another_has() -
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_restarts_behind_a_firewall_takes_no_group_and_keeps_none() -> Result<()> {
+async fn a_node_that_restarts_behind_a_firewall_takes_no_group() -> Result<()> {
     let mut world = active_active(Failback { enabled: true, delay_s: 0 }).await?;
-    let server = VirtualServerSpec::new(
-        Protocol::Http,
-        (std::net::Ipv4Addr::UNSPECIFIED, PORT).into(),
-        "web",
-    );
-    world
-        .cluster
-        .client()
-        .put(&Draft::new("web", server), &WriteOptions::new().wait_applied())
-        .await?;
     world.wait_for_holder(world.address(GROUPS[1].1), 1).await?;
     world.cluster.nodes[1].sigterm(LIMIT).await?;
     let node = &mut world.cluster.nodes[1];
     let chain = "add table inet t; add chain inet t c { type filter hook input priority 0; }";
     let rules = format!(
-        "add rule inet t c meta l4proto 112 drop; add rule inet t c tcp dport {{ {PORT}, {} }} drop",
+        "add rule inet t c meta l4proto 112 drop; add rule inet t c tcp dport {} drop",
         node.cluster_address().port()
     );
     nft(node.host(), &format!("{chain}; {rules}")).await?;
@@ -206,24 +202,46 @@ async fn a_node_that_restarts_behind_a_firewall_takes_no_group_and_keeps_none() 
     })
     .await?;
     ensure!(!node.log()[logged_bytes..].contains("→ Active"), "it took a group");
+    Ok(())
+}
 
-    // The listeners are tested every 2 s. The other node then gets the groups, but must give them back.
-    let address = world.address(GROUPS[0].1);
-    let probe = patient_client(&world.client, address).await?;
-    probe.wait_for_answers(60, LIMIT).await?;
-    drop(probe);
-    world.cluster.nodes[0].sigterm(LIMIT).await?;
-    world.wait_for_holder(address, 1).await?;
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_that_starts_behind_a_firewall_gives_its_groups_to_a_later_one() -> Result<()> {
+    let mut world = pair().await?;
+    let server = VirtualServerSpec::new(
+        Protocol::Http,
+        (std::net::Ipv4Addr::UNSPECIFIED, PORT).into(),
+        "web",
+    );
+    world
+        .cluster
+        .client()
+        .put(&Draft::new("web", server), &WriteOptions::new().wait_applied())
+        .await?;
+    for index in [0, 1] {
+        world.cluster.nodes[index].sigterm(LIMIT).await?;
+    }
+    let node = &mut world.cluster.nodes[1];
+    let chain = "add table inet t; add chain inet t c { type filter hook input priority 0; }";
+    let rules = format!(
+        "add rule inet t c meta l4proto 112 drop; add rule inet t c tcp dport {{ {PORT}, {} }} drop",
+        node.cluster_address().port()
+    );
+    nft(node.host(), &format!("{chain}; {rules}")).await?;
+    node.start()?;
+    for (_, last) in GROUPS {
+        world.wait_for_holder(world.address(last), 1).await?;
+    }
     world.cluster.nodes[0].start()?;
-    let is_back = async || world.holders(address).is_ok_and(|it| it == [0]);
-    wait_for("the group to return", LIMIT * 2, is_back).await
+    wait_for("both groups to move", LIMIT * 2, async || {
+        GROUPS.iter().all(|it| world.holders(world.address(it.1)).is_ok_and(|it| it == [0]))
+    })
+    .await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_group_fails_back_to_a_node_that_accepts_no_connection() -> Result<()> {
-    let pair = ["node-1", "node-2"].map(|name| (name, NodeOptions::new(NodeRole::Traffic)));
-    let world = World::with_nodes(&pair, 1).await?;
-    let mut world = with_groups(world, Failback { enabled: true, delay_s: 8 }).await?;
+    let mut world = pair().await?;
     let address = world.address(GROUPS[1].1);
     world.wait_for_holder(address, 1).await?;
     world.cluster.nodes[1].sigterm(LIMIT).await?;

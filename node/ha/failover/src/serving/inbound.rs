@@ -181,7 +181,7 @@ impl Inbound {
         }
     }
 
-    /// Makes the failures of a group's listeners count when this node gets the group, although they have never passed.
+    /// Makes the failures of a group's listeners count against this node, although they have never passed.
     fn distrust(&mut self, group: &str) {
         for (_, server) in self.servers.iter_mut().filter(|it| it.0.0 == group) {
             server.is_unproven = true;
@@ -332,11 +332,12 @@ async fn test(inner: &Inner) -> Option<()> {
             (inner.snapshot.load(), inner.view.not_listening(), inner.serving());
         let inbound = &mut serving.inbound;
         inbound.follow(snapshot.index, &snapshot.state.config);
-        // A standby that receives no advertisements or connections cannot test the owner. Its firewall may drop clients too.
+        // A firewall that drops the other node's advertisements or connections may drop the clients too.
         let published = inner.published.load();
-        let deaf = published.groups.iter().filter(|it| {
-            (it.unheard.is_some() || is_unreachable) && it.view.state == State::Backup
-        });
+        let deaf = published
+            .groups
+            .iter()
+            .filter(|it| is_unreachable || it.unheard.is_some() && it.view.state == State::Backup);
         deaf.for_each(|it| inbound.distrust(&it.name));
         let is_testable = |(group, server): &Key| {
             other.is_some() && !contested.contains(group) && !unbound.contains(server)

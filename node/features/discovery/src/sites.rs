@@ -207,12 +207,21 @@ fn refusal(
     other.map(|it| taken(domain, Kind::Site, &it.name))
 }
 
-/// Refuses a new site for containers that someone has put into a pool, whose site may have protections.
+/// Refuses a new site for containers that someone has put into a pool, whose site may have protections. An existing site
+/// is refused only if it has no protections and that pool's site has some.
 fn bypass(config: &Config, service: &str, source: &str) -> Option<Message> {
     let url = |name: &str| config.discovery_sources.get(name).map(|it| &it.spec.url);
     let is_same = |it: &PoolService| it.service == service && url(&it.source) == url(source);
-    let mut pools = config.pools.iter().take_while(|_| config.pools.get(service).is_none());
-    let pool = pools.find(|pool| pool.spec.services.iter().any(is_same))?;
+    let is_new = config.pools.get(service).is_none();
+    let is_open = config.sites.get(service).is_some_and(|it| it.spec.protections.is_empty());
+    let is_protected = |pool: &str| {
+        config.sites.iter().any(|it| it.spec.pool == pool && !it.spec.protections.is_empty())
+    };
+    let pool = config.pools.iter().find(|pool| {
+        pool.name != service
+            && pool.spec.services.iter().any(is_same)
+            && (is_new || is_open && is_protected(&pool.name))
+    })?;
     Some(message!(
         "discovery.service_in_use",
         "{resource} already uses its containers, so add the domain to that pool's site instead",

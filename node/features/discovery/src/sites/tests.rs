@@ -56,6 +56,23 @@ fn domains(config: &Config, site: &str) -> String {
 }
 
 #[test]
+fn a_site_is_withdrawn_when_another_site_protects_its_containers() {
+    let claims = ["a blog blog.test"];
+    let (config, _) = apply(&config(), &claims, true);
+    let pool = json!({ "services": [{ "source": "a", "service": "blog" }] });
+    let config = with(&config, Kind::Pool, json!({ "name": "staff", "spec": pool }));
+    assert_eq!(apply(&config, &claims, true).1.len(), 0, "a pool alone protects nothing");
+    let site = json!({
+        "domains": ["staff.test"], "virtual_servers": ["http"], "pool": "staff",
+        "protections": [{ "name": "office", "allow_sources": ["192.0.2.0/24"] }],
+    });
+    let config = with(&config, Kind::Site, json!({ "name": "staff", "spec": site }));
+    let (config, refusals) = apply(&config, &claims, true);
+    assert_eq!(refusals, ["discovery.service_in_use"]);
+    assert_eq!(domains(&config, "blog"), "");
+}
+
+#[test]
 fn labels_take_nothing_from_anyone_else() {
     let (config, _) = apply(&config(), &["a shop shop.test"], false);
     for (claim, id) in [

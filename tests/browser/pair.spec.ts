@@ -114,6 +114,22 @@ test("the failover test finds a port that is closed on the standby, even without
   machines.run(1, "nft", "delete table ip wall");
 });
 
+test("the guide names a port that is closed on both nodes", async ({ page }) => {
+  const api = await signInToApi(URL, PASSWORD);
+  for (const machine of [0, 1]) {
+    machines.run(machine, "nft", "add table ip wall; add chain ip wall in { type filter hook input priority 0; }");
+    machines.run(machine, "nft", "add rule ip wall in tcp dport 8080 drop");
+  }
+  await api.put("virtual-servers/closed", { spec: { protocol: "http", addresses: [FLOATING[1]], ports: [8080], sites_only: true } });
+  await signIn(page, `${URL}/ha/pair`);
+  const step = page.getByRole("region", { name: /^2\. / });
+  await expect(step).toContainText(/cannot connect to 10.78.0.81:8080.*allow these ports/s, SLOW);
+  await expect(page.getByRole("button", { name: "Run the failover test" })).toBeDisabled();
+  await shot(page, "pair-port-closed");
+  for (const machine of [0, 1]) machines.run(machine, "nft", "delete table ip wall");
+  await expect(step).not.toContainText("8080", SLOW);
+});
+
 test("a backup schedule is created, run and downloaded", async ({ page }) => {
   await signIn(page, `${URL}/settings`);
   await page.getByRole("link", { name: "Manage backup schedules" }).click();

@@ -247,5 +247,8 @@ fn is_obstacle(problem: &Diagnostic) -> bool {
 
 /// Whether a problem says that a group's clients fail. The groups' states do not show that.
 fn is_outage(problem: &Diagnostic) -> bool {
-    matches!(problem.code.as_str(), "group_clients_failing" | "failover_advised")
+    matches!(
+        problem.code.as_str(),
+        "group_clients_failing" | "failover_advised" | "listeners_blocked"
+    )
 }

@@ -100,10 +100,7 @@ pub(crate) fn ready(call: &Call) -> Answer {
         return Err(not_ready(message!("api.stopping", "the node is stopping")));
     }
     if call.app.snapshot().state.cluster.uid.is_empty() {
-        return Err(not_ready(message!(
-            "api.no_configuration",
-            "the node has not received the configuration yet"
-        )));
+        return Err(no_configuration());
     }
     if call.flag("quorum")? && !call.app.store.status().has_quorum {
         return Err(not_ready(message!(
@@ -120,6 +117,10 @@ pub(crate) fn ready(call: &Call) -> Answer {
         ))),
         None => Ok("ready\n".into_response()),
     }
+}
+
+pub(crate) fn no_configuration() -> Failure {
+    not_ready(message!("api.no_configuration", "the node has not received the configuration yet"))
 }
 
 fn not_ready(why: Message) -> Failure {

@@ -168,7 +168,8 @@ impl Store {
         } else if full.is_empty() {
             clauses.push(message!(
                 "store.no_leader_yet",
-                "all are reachable, but no leader has been elected yet"
+                "all are reachable, but no leader has been elected yet; if this lasts, check that no \
+                 firewall blocks this node's cluster port"
             ));
         }
         for node in full {

@@ -2,9 +2,9 @@
 
 use anyhow::{Result, ensure};
 use ballast_client::WriteOptions;
-use ballast_model::Availability;
+use ballast_model::{Availability, TrafficGroupSpec};
 use ballast_test_support::{Host, Segment, process, wait_for};
-use ballast_tests_failover::{LIMIT, PORT, RETURN_LIMIT, World};
+use ballast_tests_failover::{LIMIT, PORT, RETURN_LIMIT, VRID, World, fetch};
 
 use crate::serving::{expect_problem, float};
 
@@ -114,4 +114,36 @@ async fn a_group_leaves_an_owner_whose_firewall_rejects_its_clients() -> Result<
         .await?;
     probe.wait_for_answers(500, LIMIT).await?;
     world.expect_sole_holder(&[vip.into()], 1).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_port_that_was_never_opened_is_reported_until_a_client_connects() -> Result<()> {
+    let world = World::start(1).await?;
+    let (vip, hosts) = (world.address(100), [0, 1].map(|it| world.cluster.nodes[it].host()));
+    for (index, host) in hosts.into_iter().enumerate() {
+        nft(host, &format!("{CHAIN}; add rule inet t c iif lo accept")).await?;
+        block(&world, index).await?;
+    }
+    world.put_group("floating", TrafficGroupSpec::new(VRID, [vip.into()])).await?;
+    let owner = world.wait_for_settled_owner(vip).await?;
+    let text = format!("cannot connect to {vip}:{PORT} on node-{}", owner + 1);
+    expect_problem(&world, "listeners_blocked", &text).await?;
+
+    // A request from the owner itself does not show that the port is open.
+    fetch(hosts[owner], vip.into()).await?;
+    let rule = format!("insert rule inet t c iif != lo tcp dport {PORT} counter");
+    nft(hosts[owner], &rule).await?;
+    let has_tested_again = async || {
+        let rules = nft(hosts[owner], "list table inet t").await.unwrap_or_default();
+        (0..6).all(|count| !rules.contains(&format!("packets {count} ")))
+    };
+    wait_for("further tests by the standby", RETURN_LIMIT, has_tested_again).await?;
+    ensure!(world.cluster.client().ha().await?.problems.iter().any(|it| it.contains(&text)));
+
+    // This firewall blocks only the other node.
+    let rule = format!("insert rule inet t c ip saddr {} accept", world.client.ip());
+    nft(hosts[owner], &rule).await?;
+    fetch(&world.client, vip.into()).await?;
+    world.wait_for_problem("listeners_blocked", false).await?;
+    world.expect_sole_holder(&[vip.into()], owner).await
 }

@@ -39,6 +39,17 @@ diagnoses! {
                 true => phrase!("no node gets their traffic"),
                 false => by_node(causes),
             };
+        /// Another node has never been able to connect to these listeners on the owner, and no client shows that they work.
+        ListenersBlocked(Warning, "listeners_blocked") {
+            group: String,
+            node: String,
+            other: String,
+            addresses: Vec<String>,
+        }
+        about Subject::new(Kind::TrafficGroup, group).on(node);
+        says "traffic group {group}: {other} cannot connect to {addresses} on {node}, so clients probably cannot either; \
+            allow these ports in the firewall of every node",
+            addresses = some_of(addresses);
         /// The owner is sending VRRP advertisements but is not responding on the cluster connection.
         OwnerSilent(Warning, "group_owner_silent") { group: String, owner: String }
         about Subject::new(Kind::TrafficGroup, group);

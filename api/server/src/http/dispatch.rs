@@ -32,7 +32,7 @@ use crate::context::refusals::{Refusals, RefusedRequest};
 use crate::context::route::{Access, Limited, Route};
 use crate::http::routes::routes;
 use crate::http::{console, unread};
-use crate::scope;
+use crate::{scope, status};
 
 /// Longest time for a body to arrive.
 const BODY_TIMEOUT: Duration = Duration::from_secs(30);
@@ -250,7 +250,12 @@ fn authorize(
     source: &str,
 ) -> Answer<Option<Caller>> {
     let Access::AtLeast(needed) = route.access else { return Ok(None) };
-    let Some(caller) = auth::authenticate(app, headers, source)? else {
+    // A node that is still joining may lack the caller's account.
+    let own_id = app.store.node_id();
+    let has_joined = app.snapshot().state.config.nodes.iter().any(|it| it.spec.node_id == own_id);
+    let caller = auth::authenticate(app, headers, source)
+        .map_err(|failure| if has_joined { failure } else { status::no_configuration() })?;
+    let Some(caller) = caller else {
         return Err(Failure::unauthenticated(message!(
             "auth.credentials_required",
             "this request requires a session or an API token"

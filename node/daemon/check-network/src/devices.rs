@@ -205,7 +205,7 @@ fn multicast(device: &Device, families: &BTreeSet<bool>) -> Vec<Check> {
                 format!("this host drops VRRP (IP protocol 112) to {group}"),
                 format!(
                     "allow it in both directions, for example with `nft insert rule inet filter \
-                     input meta l4proto vrrp accept` or `{rule}`, and the same rule for output"
+                     input meta l4proto 112 accept` or `{rule}`, and the same rule for output"
                 ),
             ),
             Err(error) => Check::failed(

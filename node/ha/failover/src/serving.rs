@@ -247,7 +247,8 @@ impl Inner {
             .collect();
         // The first that is found names the cause most precisely.
         let of_clients = [&duplicates, &unreachable].into_iter().find(|it| !it.is_empty());
-        [&serving.problems[..], of_clients.unwrap_or(&serving.unanswered)].concat()
+        let blocked = serving.inbound.warnings(self);
+        [&serving.problems[..], of_clients.unwrap_or(&serving.unanswered), &blocked].concat()
     }
 
     /// By group: how much longer this node waits before a failback, because it has failed soon after earlier ones, or because

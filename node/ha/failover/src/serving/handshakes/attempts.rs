@@ -101,6 +101,12 @@ impl Attempts {
         !self.served.is_empty()
     }
 
+    /// Whether a recent client has none of these addresses.
+    pub(crate) fn knows_other_than(&self, addresses: &BTreeSet<IpAddr>) -> bool {
+        let is_listed = |client| addresses.iter().any(|it| ClientSample::identify(*it) == client);
+        self.served.keys().any(|it| !it.is_loopback() && !is_listed(*it))
+    }
+
     /// Notes that another node has served these clients.
     pub(super) fn vouch(&mut self, clients: &BTreeSet<IpAddr>) {
         for (syn, attempt) in &mut self.open {

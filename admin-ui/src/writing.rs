@@ -31,6 +31,7 @@ use crate::session::{Session, explain, explain_write, may_be_done};
 
 pub(crate) use bulk::{BulkChange, Preview};
 pub(crate) use members::{Refused, Step};
+pub(crate) use mesh::CaAction;
 
 /// Applies changes and reports their outcome in toasts.
 #[derive(Clone, Copy)]

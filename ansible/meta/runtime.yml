@@ -26,6 +26,7 @@ action_groups:
     - incident_action
     - jwt_provider
     - mesh
+    - mesh_ca
     - mesh_call_info
     - mesh_info
     - mesh_service

@@ -142,6 +142,28 @@ test("a scoped account acts only on its own service, and a viewer on none", asyn
   await expect(page.getByRole("main").getByRole("button")).toHaveText(["Explain"]);
 });
 
+test("the CA is rotated on the mesh page", async ({ page }) => {
+  await signIn(page, `${appliance.url}/mesh`);
+  const card = region(page, "Certificate authority");
+  const old = await card.locator("code").innerText();
+  await card.getByRole("button", { name: "Rotate CA…" }).click();
+  await page.getByLabel("Your own CA").first().fill("not a certificate");
+  await page.getByRole("button", { name: "Start rotation" }).click();
+  await expect(page.getByRole("dialog")).toContainText("The operation failed");
+  await shot(page, "mesh-ca-dialog");
+  await page.getByLabel("Your own CA").first().fill("");
+  await page.getByRole("button", { name: "Start rotation" }).click();
+  await expect(card.getByRole("button", { name: "Finish rotation…" })).toBeVisible({ timeout: 60_000 });
+  await expect(card).not.toContainText("Waiting for", { timeout: 60_000 });
+  await expectAccessible(page);
+  await shot(page, "mesh-ca-rotation");
+  await card.getByRole("button", { name: "Finish rotation…" }).click();
+  await page.getByRole("dialog").getByRole("button", { name: /^Finish/ }).click();
+  await expect(card.getByRole("button", { name: "Rotate CA…" })).toBeVisible();
+  await expect(card).not.toContainText(old);
+  await expect.poll(() => status(shopPort, "/")).toBe(200);
+});
+
 test("a pool lists its workloads, which are drained and revoked on the mesh page", async ({ page }) => {
   await signIn(page, `${appliance.url}/pools/web`);
   await expect(row(page, "web-1")).toBeVisible();

@@ -123,7 +123,7 @@ test("the guide names a port that is closed on both nodes", async ({ page }) => 
   await api.put("virtual-servers/closed", { spec: { protocol: "http", addresses: [FLOATING[1]], ports: [8080], sites_only: true } });
   await signIn(page, `${URL}/ha/pair`);
   const step = page.getByRole("region", { name: /^2\. / });
-  await expect(step).toContainText(/cannot connect to 10.78.0.81:8080.*allow these ports/s, SLOW);
+  await expect(step).toContainText(/connections to 10.78.0.81:8080.*allow these ports/s, SLOW);
   await expect(page.getByRole("button", { name: "Run the failover test" })).toBeDisabled();
   await shot(page, "pair-port-closed");
   for (const machine of [0, 1]) machines.run(machine, "nft", "delete table ip wall");

@@ -2,6 +2,7 @@
 //!
 //! Invariant: a refresh updates figures in place, so it never takes away a button, the focus or typed text.
 
+mod ca;
 mod calls;
 mod dialogs;
 mod explain;
@@ -205,14 +206,24 @@ fn sections(page: Page) -> AnyView {
     let services = Memo::new(move |_| {
         page.status.with(|it| it.services.iter().map(|it| it.name.clone()).collect::<Vec<_>>())
     });
+    let enrolling = Memo::new(move |_| {
+        let status = page.status.read();
+        status
+            .services
+            .iter()
+            .filter(|it| it.port_of.is_none())
+            .map(|it| it.name.clone())
+            .collect::<Vec<_>>()
+    });
     view! {
         {card(tr!("Service graph"), graph::section(page))}
         {card(tr!("Denied calls"), calls::denied(page))}
         {card(tr!("Traffic between services"), calls::edges(page))}
         {card(tr!("Services"), workloads::services(page))}
         {card(tr!("Workloads"), workloads::section(page))}
-        {card(tr!("Enrollment tokens"), tokens::section(page, services))}
+        {card(tr!("Enrollment tokens"), tokens::section(page, enrolling))}
         {card(tr!("Explain a call"), explain::section(page, services))}
+        {card(tr!("Certificate authority"), ca::section(page))}
     }
     .into_any()
 }

@@ -121,9 +121,10 @@ impl Writer {
         self,
         preview: &Preview,
         note: &str,
-        confirm_within_ms: Option<u64>,
+        (confirm_within_ms, auto_confirm): (Option<u64>, bool),
     ) -> Result<(), Problem> {
-        let made = send(&self.session.client(), preview, note, confirm_within_ms).await;
+        let made =
+            send(&self.session.client(), preview, note, (confirm_within_ms, auto_confirm)).await;
         self.live.refresh();
         let made = made.map_err(|error| explain_write(&error))?;
         let (index, changed) = (made.value.index, changed(&preview.plan));
@@ -350,9 +351,10 @@ async fn send(
     client: &Client,
     preview: &Preview,
     note: &str,
-    confirm_within_ms: Option<u64>,
+    (confirm_within_ms, auto_confirm): (Option<u64>, bool),
 ) -> Result<Written<ApplyReport>, ClientError> {
-    let options = WriteOptions::new().wait_applied();
+    let mut options = WriteOptions::new().wait_applied();
+    options.auto_confirm = auto_confirm && confirm_within_ms.is_some();
     let note = Some(note.trim()).filter(|note| !note.is_empty());
     let index = preview.plan.index;
     match &preview.sent {

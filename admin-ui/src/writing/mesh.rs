@@ -4,14 +4,37 @@ use std::sync::Arc;
 
 use ballast_client::ClientError;
 use ballast_model::Problem;
-use ballast_model::mesh::{MeshToken, MeshTokenRequest};
+use ballast_model::mesh::{MeshCaRequest, MeshToken, MeshTokenRequest};
 use leptos::task::spawn_local;
 
 use super::Writer;
 use crate::i18n::say;
 use crate::session::{explain_write, may_be_done};
 
+/// A step in the rotation of the mesh's CA.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum CaAction {
+    Rotate,
+    Finish,
+    Cancel,
+}
+
 impl Writer {
+    /// `request` applies to the start of a rotation, and `force` to its end.
+    pub(crate) async fn change_mesh_ca(
+        self,
+        action: CaAction,
+        request: &MeshCaRequest,
+        force: bool,
+    ) -> Result<(), Problem> {
+        let client = self.session.client();
+        self.checked(match action {
+            CaAction::Rotate => client.rotate_mesh_ca(request).await,
+            CaAction::Finish => client.finish_mesh_ca_rotation(force).await,
+            CaAction::Cancel => client.cancel_mesh_ca_rotation().await,
+        })
+    }
+
     /// Drains or enables a workload, with an undo. `force` drains even the last healthy one of its pool.
     pub(crate) async fn set_drained(
         self,

@@ -40,4 +40,11 @@ options:
         Makes the change a confirmed commit, which is rolled back automatically after this time, such as C(5m), unless
         you confirm it with M(ballast.lb.confirm). The range is one second (C(1s)) to one day (C(1d)).
     type: str
+  auto_confirm:
+    description:
+      - >-
+        With C(confirm_within) of at least a minute, the cluster confirms the change if its traffic stays healthy, and
+        rolls it back early if it does not. The task does not wait for the result.
+    type: bool
+    default: false
 """

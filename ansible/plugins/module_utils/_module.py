@@ -31,7 +31,10 @@ CHANGE: Arguments = {
     "wait": {"type": "bool", "default": True},
     "wait_timeout": {"type": "int", "default": 10},
 }
-PROVISIONAL: Arguments = {"confirm_within": {"type": "str"}}
+PROVISIONAL: Arguments = {
+    "confirm_within": {"type": "str"},
+    "auto_confirm": {"type": "bool", "default": False},
+}
 
 UNITS_MS = {"s": 1_000, "m": 60_000, "h": 3_600_000, "d": 86_400_000}
 DURATION = re.compile(r"([0-9]{1,9})([smhd])")
@@ -120,6 +123,8 @@ def write_query(module: AnsibleModule) -> dict[str, Any]:
         query.update(wait="applied", wait_timeout_ms=min(parameters["wait_timeout"], WRITE_WAIT_MAX_S) * 1_000)
     if parameters.get("confirm_within"):
         query["confirm_within_ms"] = duration_ms(parameters["confirm_within"])
+    if parameters.get("auto_confirm"):
+        query["auto_confirm"] = True
     return query
 
 

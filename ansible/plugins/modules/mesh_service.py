@@ -28,8 +28,8 @@ options:
       from:
         description:
           - >-
-            Names of the calling services (1 to 256). C(ingress) stands for the cluster's virtual servers, and C(*)
-            for every service except C(ingress).
+            Names of the calling services (1 to 256). C(ingress) stands for the cluster's virtual servers and all
+            their sites, C(site/NAME) for one site, and C(*) for every service except C(ingress).
         type: list
         elements: str
         required: true
@@ -101,6 +101,12 @@ options:
         against its application. If empty, the service only makes calls.
     type: list
     elements: str
+  port_of:
+    description:
+      - >-
+        Name of the service whose workloads serve this one on a further port, with the sidecar option C(--port). A
+        port has its own protocol, pools and rules, and the identity of that service.
+    type: str
   protocol:
     description:
       - Protocol that the application serves.

@@ -227,6 +227,17 @@
       failed_when: enrollment.secret is not match('blsm_')
       no_log: true
 
+    - name: Rotate the mesh's CA
+      ballast.lb.mesh_ca: {state: rotated}
+      register: rotated
+      failed_when: rotated.rotation.step != 'switched' or rotated.rotation.old_tokens | length != 1
+
+    - name: Retire the old CA, once
+      ballast.lb.mesh_ca: {state: finished, force: true}
+      loop: [true, false]
+      register: change
+      failed_when: change.changed != item or change.ca_fingerprint != rotated.ca_fingerprint
+
     - name: Refuse to revoke a workload that does not exist
       ballast.lb.mesh_workload: {service: orders, name: nobody, state: revoked}
       register: change

@@ -167,6 +167,7 @@ enum Command {
     #[command(
         mut_arg("dry_run", |it| it.help("Has no effect on a plan").long_help(None)),
         mut_arg("confirm_within", |it| it.help("Has no effect on a plan").long_help(None)),
+        mut_arg("auto_confirm", |it| it.help("Has no effect on a plan").long_help(None)),
         mut_arg("wait", |it| it.help("Has no effect on a plan").long_help(None)),
         mut_arg("detailed_exitcode", |it| it.help("Exit with 0 if there are no changes, 2 if there are changes, and 1 on any error"))
     )]

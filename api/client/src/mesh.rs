@@ -3,7 +3,7 @@
 use ballast_model::Kind;
 use ballast_model::api::Page;
 use ballast_model::mesh::{
-    MeshExplainRequest, MeshExplanation, MeshStatus, MeshToken, MeshTokenRequest,
+    MeshCaRequest, MeshExplainRequest, MeshExplanation, MeshStatus, MeshToken, MeshTokenRequest,
 };
 use http::Method;
 
@@ -17,6 +17,30 @@ impl Client {
     /// The call fails.
     pub async fn mesh_status(&self) -> Result<MeshStatus, ClientError> {
         self.send(&Request::api(Method::GET, ["mesh"])).await?.json()
+    }
+
+    /// Starts a rotation of the mesh's CA.
+    ///
+    /// # Errors
+    /// A rotation is in progress (`not_able`), the CA is invalid, or the call fails.
+    pub async fn rotate_mesh_ca(&self, request: &MeshCaRequest) -> Result<(), ClientError> {
+        self.send(&of_ca("rotate").json(request)?).await.map(drop)
+    }
+
+    /// Stops trusting the old CA. `force` does so even if something still needs it.
+    ///
+    /// # Errors
+    /// Something still needs it (`not_able`), or the call fails.
+    pub async fn finish_mesh_ca_rotation(&self, force: bool) -> Result<(), ClientError> {
+        self.send(&of_ca("finish").query("force", force.to_string())).await.map(drop)
+    }
+
+    /// Deletes the new CA.
+    ///
+    /// # Errors
+    /// Workloads already use it (`not_able`), or the call fails.
+    pub async fn cancel_mesh_ca_rotation(&self) -> Result<(), ClientError> {
+        self.send(&of_ca("cancel")).await.map(drop)
     }
 
     /// Whether a call to `service` is allowed, and where it can go.
@@ -104,4 +128,8 @@ impl Client {
 fn of_workload(service: &str, workload: &str, action: &str) -> Request {
     Request::api(Method::POST, [Kind::MeshService.plural(), service, "workloads", workload, action])
         .with_note()
+}
+
+fn of_ca(action: &str) -> Request {
+    Request::api(Method::POST, ["mesh", "ca", action]).with_note()
 }

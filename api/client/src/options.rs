@@ -76,6 +76,8 @@ pub struct WriteOptions {
     pub wait_applied_ms: Option<u64>,
     /// Names the write, so that a repetition is not done twice.
     pub idempotency_key: Option<String>,
+    /// For a confirmed commit: let the cluster check the traffic, and confirm or roll back the change accordingly.
+    pub auto_confirm: bool,
 }
 
 impl WriteOptions {
@@ -122,6 +124,9 @@ impl WriteOptions {
         if self.dry_run {
             pairs.push(("dry_run", "true".to_owned()));
         }
+        pairs.extend(
+            (self.auto_confirm && !self.dry_run).then(|| ("auto_confirm", "true".to_owned())),
+        );
         if let Some(wait_ms) = self.wait_applied_ms {
             pairs.push(("wait", "applied".to_owned()));
             pairs.push(("wait_timeout_ms", wait_ms.to_string()));

@@ -319,7 +319,10 @@ pub struct UnconfirmedChange {
     pub resource_count: usize,
     /// The first 100 affected resources.
     pub resources: Vec<ResourceRef>,
-    /// The first 100 affected resources that others have changed since. A rollback also reverts those changes.
+    /// Whether the cluster checks the traffic, and confirms or rolls back the change accordingly.
+    #[serde(default)]
+    pub auto_confirm: bool,
+    /// The first 100 affected resources with later changes that a rollback also reverts, such as the author's own.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub changed_since: Vec<ResourceRef>,
 }

@@ -3,5 +3,6 @@
 pub mod diff;
 pub mod hex;
 pub(crate) mod json;
+pub(crate) mod merge;
 pub mod pem;
 pub mod yaml;

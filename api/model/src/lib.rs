@@ -77,6 +77,7 @@ pub use config::edits::{Edit, EditAction, Precondition};
 pub use config::rejection::Rejection;
 pub use config::{AnyDraft, AnyResource, Config, Table};
 pub use diagnostic::Diagnostic;
+pub use log::check;
 pub use log::command::{Command, CommandBody, IdempotencyKey, Origin, Outcome, TicketKey};
 pub use plan::{Declaration, Plan, PlanItem, PlanOptions};
 pub use spec::acme_account::ChallengeType;

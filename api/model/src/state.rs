@@ -223,8 +223,9 @@ impl State {
                 self.edit_unguarded(rules, edits, index, at_ms)
             }
             CommandBody::Edit { edits } => {
+                let before = self.config.clone();
                 let changed = self.edit(rules, edits, index, at_ms)?;
-                self.note_changed_since(&command.body, &changed);
+                self.note_changed_since(command, &before, &changed);
                 Ok(changed)
             }
             CommandBody::Setup { code_hash, edits } => {

@@ -25,6 +25,8 @@ pub mod peers;
 pub mod scope;
 pub mod status;
 
+pub use observation::measurements::measured_by;
+
 use std::sync::Arc;
 use std::time::Duration;
 

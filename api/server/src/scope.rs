@@ -113,7 +113,7 @@ pub(crate) fn check_command(
     after: Option<&Config>,
 ) -> Answer<()> {
     if !scope.is_unlimited() {
-        if let CommandBody::Confirm { change } | CommandBody::Undo { change } = body {
+        if let CommandBody::Confirm { change } | CommandBody::Undo { change, .. } = body {
             return unconfirmed::check_settled_by(scope, before, *change);
         }
         check(scope, &before.config, body, after)?;
@@ -276,9 +276,7 @@ fn check_after(
     errors.require(scope.owns(is.labels()), "labels", "outside_scope", || {
         message!("scope.labels_required", "must match your account's scope ({scope})", scope)
     });
-    if was.is_none() && is.kind() == Kind::MeshService {
-        mesh::check_new_name(scope, after, is.name(), errors);
-    }
+    mesh::check_identity(scope, after, was.is_none(), is, errors);
     let named = |resource: &AnyResource| resource.to_draft().references();
     // That a site is on a virtual server gives it no other right to it.
     let is_attachment = |it: &Reference| it.pointer.starts_with("/spec/virtual_servers/");

@@ -30,6 +30,7 @@ use crate::transport::{JOIN, client, tls};
 pub(crate) const VERSION: u32 = 1;
 /// How long to go on trying where the cluster can't decide (no leader at the moment).
 pub(super) const PATIENCE: Duration = Duration::from_secs(30);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) const PAUSE: Duration = Duration::from_millis(500);
 pub(super) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(20);
 const ANSWER_MAX_BYTES: usize = 256 * 1024;
@@ -213,8 +214,13 @@ pub(super) async fn post(
     // Which node answers does not matter; the verifier looks at the authority.
     let name =
         ServerName::try_from("ballast.internal").map_err(|e| Failure::NotThere(e.to_string()))?;
-    let (mut sender, connection) =
-        client::connect(peer, name, tls).await.map_err(|why| Failure::NotThere(why.text))?;
+    let Ok(connected) =
+        tokio::time::timeout(CONNECT_TIMEOUT, client::connect(peer, name, tls)).await
+    else {
+        let why = "the connection timed out; check that the node is running, and that its firewall allows this port";
+        return Err(Failure::NotThere(why.to_owned()));
+    };
+    let (mut sender, connection) = connected.map_err(|why| Failure::NotThere(why.text))?;
     let exchange = async {
         let request = Request::post(path)
             .header(header::HOST, "ballast.internal")

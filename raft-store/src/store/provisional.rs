@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use ballast_clock::now_ms;
 use ballast_model::limits::CONFIRM_WITHIN_MAX_MS;
-use ballast_model::{Command, CommandBody, Origin, Outcome, ProvisionalChange, Rejection};
+use ballast_model::{Command, Origin, Outcome, ProvisionalChange, Rejection};
 use tokio::time::{Instant, sleep_until};
 
 use super::Store;
@@ -93,7 +93,7 @@ impl Store {
     /// Rolls back a change. `logged` holds the changes whose failure was already logged, so that each is logged once.
     async fn undo(&self, change: u64, logged: &mut BTreeSet<u64>) {
         let origin = Origin { actor: format!("node/{}", self.node_name()), ..Origin::default() };
-        let body = CommandBody::Undo { change };
+        let body = self.snapshot().state.undo_command(change, None);
         let note = Some(format!("change {change} was not confirmed in time"));
         let command = Command { origin, at_ms: now_ms(), idempotency: None, note, body };
         match self.propose(command).await {

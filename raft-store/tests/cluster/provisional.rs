@@ -5,7 +5,11 @@ use ballast_clock::now_ms;
 use super::*;
 
 fn provisional(name: &str, at_ms: u64, confirm_within_ms: u64) -> Command {
-    let body = CommandBody::ProvisionalEdit { edits: vec![edit(name)], confirm_within_ms };
+    let body = CommandBody::ProvisionalEdit {
+        edits: vec![edit(name)],
+        confirm_within_ms,
+        auto_confirm: false,
+    };
     Command { at_ms, ..command(body) }
 }
 

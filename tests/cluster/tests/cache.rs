@@ -106,7 +106,8 @@ async fn the_disk_cache_survives_its_process_and_missed_purges_are_applied_first
         };
         wait_for_some("the response on disk", LIMIT, is_written).await
     };
-    ensure!(!is_hit(b).await?);
+    // A node that has restarted may first have to learn that the last change was committed.
+    ensure!(!wait_for_some("a response", LIMIT, async || is_hit(b).await.ok()).await?);
     cluster.nodes[1].upgrade(LIMIT).await?;
     stored(&cluster).await?;
     cluster.nodes[1].sigkill()?;

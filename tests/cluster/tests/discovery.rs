@@ -246,6 +246,16 @@ async fn labels_create_a_site_within_the_allowed_domains() -> Result<()> {
     let error = pair.ctl("delete site shop").await.err().context("the site was deleted")?;
     ensure!(format!("{error:#}").contains("a container still asks"), "{error:#}");
     expect_no_loss(load).await?;
+    for (protections, is_exported) in
+        [(json!([{ "name": "closed", "deny": true }]), true), (json!([]), false)]
+    {
+        let patch = json!({ "spec": { "protections": protections } });
+        pair.cluster
+            .client()
+            .patch::<SiteSpec>("shop", &patch, &ballast_client::WriteOptions::new().wait_applied())
+            .await?;
+        ensure!(pair.ctl("export").await?.contains("shop.test") == is_exported);
+    }
     ensure!(pair.ctl("get discovery-source src").await?.contains("blog,shop"));
 
     podman.run("rm --force --time=0 a").await?;

@@ -10,6 +10,8 @@ mod authorization;
 mod enrollment;
 mod faults;
 mod lifecycle;
+mod rotation;
+mod services;
 mod upgrade;
 
 use std::net::SocketAddr;

@@ -285,3 +285,31 @@ async fn an_abort_does_not_return_to_a_pool_without_members() -> Result<()> {
     ensure!(error.to_string().contains("no member is available"), "{error}");
     shop.expect("a=b", "v2").await
 }
+
+/// Moves the site to `v2` with a confirmed commit that checks itself. Returns the status and the site's pool afterward.
+async fn apply_checked(canary: impl FnOnce(&mut Behavior)) -> Result<(ClusterStatus, String)> {
+    let lab = Lab::loopback()?;
+    let mut shop = Shop::start(Cluster::one_node(&lab).await?, canary).await?;
+    let load = shop.load(0);
+    // Enough for a whole step of the metrics history.
+    wait_for("traffic before the change", LIMIT, async || load.count() > 3_500).await?;
+    shop.file["sites"][0]["spec"]["pool"] = json!("v2");
+    let mut options = ballast_client::ApplyOptions::default();
+    (options.confirm_within_ms, options.write.auto_confirm) = (Some(80_000), true);
+    let client = shop.cluster.client();
+    client.apply_with(&shop.file, &options).await?;
+    wait_for("the check", LIMIT, async || client.unconfirmed().await.is_ok_and(|it| it.is_empty()))
+        .await?;
+    Ok((client.status().await?, client.get::<ballast_model::SiteSpec>("shop").await?.spec.pool))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_checked_commit_confirms_itself_or_is_rolled_back_with_the_evidence() -> Result<()> {
+    let (good, bad) =
+        tokio::try_join!(apply_checked(|_| {}), apply_checked(|it| it.failure_percent = 10.0))?;
+    ensure!(good.1 == "v2", "{:?}", good.0.problems);
+    let has_evidence =
+        bad.0.problems.iter().any(|it| it.contains("more requests to sites/shop failed"));
+    ensure!(bad.1 == "v1" && has_evidence, "{:?}", bad.0.problems);
+    Ok(())
+}

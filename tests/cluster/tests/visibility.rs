@@ -47,6 +47,7 @@ const CONDITIONAL: &[(&str, &str)] = &[
     ("ballast_ha_group_without_standby", "there are no floating addresses"),
     ("ballast_ha_hook_failing", "there are no floating addresses"),
     ("ballast_ha_interface_faults", "there are no floating addresses"),
+    ("ballast_mesh_ca_expiry_timestamp_seconds", "there is no mesh"),
     ("ballast_mesh_calls_total", "there is no mesh"),
     ("ballast_mesh_denied_total", "there is no mesh"),
     ("ballast_mesh_errors_total", "there is no mesh"),

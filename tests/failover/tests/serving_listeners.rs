@@ -7,6 +7,7 @@ use ballast_test_support::{Host, Segment, process, wait_for};
 use ballast_tests_failover::{LIMIT, PORT, RETURN_LIMIT, VRID, World, fetch};
 
 use crate::serving::{expect_problem, float};
+use crate::serving_replies::patient_client;
 
 const CHAIN: &str = "add table inet t; add chain inet t c { type filter hook input priority 0; }";
 
@@ -126,7 +127,7 @@ async fn a_port_that_was_never_opened_is_reported_until_a_client_connects() -> R
     }
     world.put_group("floating", TrafficGroupSpec::new(VRID, [vip.into()])).await?;
     let owner = world.wait_for_settled_owner(vip).await?;
-    let text = format!("cannot connect to {vip}:{PORT} on node-{}", owner + 1);
+    let text = format!("connections to {vip}:{PORT} on node-{}", owner + 1);
     expect_problem(&world, "listeners_blocked", &text).await?;
 
     // A request from the owner itself does not show that the port is open.
@@ -146,4 +147,62 @@ async fn a_port_that_was_never_opened_is_reported_until_a_client_connects() -> R
     fetch(&world.client, vip.into()).await?;
     world.wait_for_problem("listeners_blocked", false).await?;
     world.expect_sole_holder(&[vip.into()], owner).await
+}
+
+/// As with `ufw allow from PEER`: the standby's test passes, and clients are dropped.
+async fn admit_only_the_peer(world: &World, index: usize) -> Result<()> {
+    let peer = world.cluster.nodes[1 - index].host().ip();
+    nft(
+        world.cluster.nodes[index].host(),
+        &format!("{CHAIN}; add rule inet t c ip saddr {peer} accept"),
+    )
+    .await?;
+    block(world, index).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_port_that_is_open_only_to_the_standby_is_reported() -> Result<()> {
+    let world = World::start(1).await?;
+    for index in [0, 1] {
+        admit_only_the_peer(&world, index).await?;
+    }
+    let vip = world.address(100);
+    world.put_group("floating", TrafficGroupSpec::new(VRID, [vip.into()])).await?;
+    let owner = world.wait_for_settled_owner(vip).await?;
+    fetch(world.cluster.nodes[1 - owner].host(), vip.into()).await?;
+    let is_reported = async || {
+        let status = format!("{:?}", world.cluster.status().await);
+        fetch(&world.client, vip.into()).await.is_err() && status.contains("listeners_blocked")
+    };
+    wait_for("the warning", RETURN_LIMIT, is_reported).await?;
+    nft(world.cluster.nodes[owner].host(), "delete table inet t").await?;
+    fetch(&world.client, vip.into()).await?;
+    world.wait_for_problem("listeners_blocked", false).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_that_dropped_its_clients_gives_the_group_back_after_the_other_has_crashed()
+-> Result<()> {
+    let mut world = World::start(1).await?;
+    let (vip, _) = float(&world, |group| group.failback.enabled = false).await?;
+    let mut probes = Vec::new();
+    for host in [&world.client, world.origins[0].host()] {
+        let probe = patient_client(host, vip).await?;
+        probe.wait_for_answers(20, LIMIT).await?;
+        probes.push(probe);
+    }
+    admit_only_the_peer(&world, 1).await?;
+    world.cluster.client().fail_over("floating", None).await?;
+    expect_problem(&world, "node_degraded", "--to node-2").await?;
+    world.wait_for_holder(vip, 0).await?;
+
+    world.cluster.nodes[0].sigkill()?;
+    world.cluster.use_node(1).await?;
+    expect_problem(&world, "group_clients_failing", "get no reply").await?;
+    world.cluster.nodes[0].start()?;
+    wait_for("the group to return", RETURN_LIMIT, async || {
+        world.holders(vip).is_ok_and(|it| it == [0])
+    })
+    .await?;
+    probes[0].wait_for_answers(20, LIMIT).await
 }

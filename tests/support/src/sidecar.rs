@@ -62,7 +62,12 @@ impl Sidecar {
         let (token_file, state_dir) =
             (host.dir()?.join("sidecar.token"), host.dir()?.join("sidecar"));
         std::fs::write(&token_file, token.token.context("the token is missing")?)?;
-        let (listen, admin) = (host.socket(host.free_port()?), host.socket(host.free_port()?));
+        let mut port = host.free_port()?;
+        // The next port is for `--port`.
+        while port == u16::MAX || host.port(port + 1)? != port + 1 {
+            port = host.free_port()?;
+        }
+        let (listen, admin) = (host.socket(port), host.socket(host.free_port()?));
         let options = [
             ("server", servers(cluster).await?.join(",")),
             ("token-file", token_file.display().to_string()),

@@ -36,6 +36,7 @@ struct Review {
     busy: RwSignal<bool>,
     note: RwSignal<String>,
     within_ms: RwSignal<Option<u64>>,
+    auto_confirm: RwSignal<bool>,
 }
 
 /// The review dialog. Shown while `wanted` is set.
@@ -52,6 +53,7 @@ pub(crate) fn ReviewDialog(wanted: RwSignal<Option<BulkChange>>) -> impl IntoVie
         busy: RwSignal::new(false),
         note: RwSignal::new(String::new()),
         within_ms: RwSignal::new(None),
+        auto_confirm: RwSignal::new(false),
     };
     Effect::new(move |_| {
         if wanted.with(Option::is_some) {
@@ -113,10 +115,11 @@ impl Review {
         }
         self.busy.set(true);
         self.problem.set(None);
-        let (note, within_ms) = (self.note.get_untracked(), self.within_ms.get_untracked());
+        let note = self.note.get_untracked();
+        let confirmation = (self.within_ms.get_untracked(), self.auto_confirm.get_untracked());
         let is_of_drafts = self.wanted.with_untracked(|it| *it == Some(BulkChange::Drafts));
         spawn_local(async move {
-            let made = self.writer.make(&preview, &note, within_ms).await;
+            let made = self.writer.make(&preview, &note, confirmation).await;
             if made.is_ok() && is_of_drafts {
                 self.drafts.replace(Default::default());
             }
@@ -226,6 +229,13 @@ fn Outcome(review: Review, preview: Preview) -> impl IntoView {
                 .then(|| {
                     view! {
                         <SelectField label=tr!("Roll back automatically unless confirmed") value=review.within_ms choices=within />
+                        <Show when=move || review.within_ms.get().is_some()>
+                            <SelectField
+                                label=tr!("Confirm the change")
+                                value=review.auto_confirm
+                                choices=vec![(false, tr!("Manually")), (true, tr!("Automatically, if its traffic stays healthy"))]
+                            />
+                        </Show>
                     }
                 })}
         </div>

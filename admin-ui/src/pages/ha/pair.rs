@@ -106,6 +106,7 @@ fn second_node(desk: Desk, pair: Memo<Option<[String; 2]>>) -> AnyView {
         None => view! {
             <p>{tr!("With the appliance image: start a second VM on the same network, and choose to join a cluster on its screen. It asks for this node's address and your password.")}</p>
             <p>{tr!("With a package: install it on a second machine on the same network, and select Add node to get the commands.")}</p>
+            <p>{tr!("If the machines have firewalls, first allow VRRP (IP protocol 112), TCP ports 7400 and 7443, and the ports of your sites on both.")}</p>
         }
         .into_any(),
     }

@@ -3,21 +3,24 @@
 use std::sync::Arc;
 
 use ballast_model::mesh::DeniedCall;
+use ballast_model::spec::mesh_service::is_ingress;
 use ballast_model::{INGRESS, Kind, Problem};
 use leptos::prelude::*;
 use leptos::task::spawn_local;
 
-use super::{Page, tokens};
+use super::{Page, ca, tokens};
 use crate::components::{Button, Dialog, Failure, Look, SelectField, TextField};
 use crate::i18n::{say, tr};
 use crate::mesh;
 use crate::pages::change::{ChangeDialog, Edit};
 use crate::session::may_be_done;
+use crate::writing::CaAction;
 
 /// What a dialog is for.
 #[derive(Clone)]
 pub(super) enum Task {
     Allow(DeniedCall),
+    Ca(CaAction),
     /// With the service, and the name of its workload or the ID of its token.
     Confirm(Confirmed, String, String),
     /// With the service.
@@ -35,6 +38,7 @@ impl Task {
     pub(super) fn dialog(self, page: Page) -> AnyView {
         match self {
             Self::Allow(call) => allow(call),
+            Self::Ca(action) => ca::dialog(page, action),
             Self::Confirm(action, service, name) => confirm(page, action, service, name),
             Self::CreateToken(service) => tokens::dialog(page, service),
         }
@@ -48,6 +52,9 @@ fn allow(DeniedCall { from, to, method, path, .. }: DeniedCall) -> AnyView {
             "This adds an allow rule to {to}. It applies to every virtual server of the cluster.",
             to
         ),
+        _ if is_ingress(&from) => {
+            say!("This adds an allow rule to {to}. It applies only to that site.", to)
+        }
         _ => say!(
             "This adds an allow rule to {to}. It applies to every workload of {from}.",
             to,

@@ -1,13 +1,15 @@
 //! Draws the service graph. The tables below it have the same facts for screen readers.
 
-use ballast_model::INGRESS;
 use ballast_model::mesh::MeshStatus;
+use ballast_model::spec::mesh_service::is_ingress;
+use ballast_model::{INGRESS, Kind};
 use leptos::prelude::*;
 
 use super::calls::look;
 use super::{Page, choices, quiet};
 use crate::components::SelectField;
 use crate::i18n::{say, tr};
+use crate::kind;
 use crate::mesh::layout::{
     LABEL_HEIGHT, LABEL_WIDTH, Layout, Link, NODE_HEIGHT, NODE_WIDTH, Route,
 };
@@ -150,6 +152,7 @@ fn node(page: Page, name: String, (x, y): (i32, i32), clicks: RwSignal<u32>) -> 
         let service = status.services.iter().find(|it| it.name == name);
         match service.map(|it| (it.healthy_count, it.running_count)) {
             None if name == INGRESS => ("outside", say!("Virtual servers")),
+            None if is_ingress(&name) => ("outside", kind::one(Kind::Site).to_owned()),
             None if page.live.scope.read().is_unlimited() => ("outside", say!("Deleted")),
             None => ("outside", say!("Outside your scope")),
             Some((_, 0)) => ("empty", say!("No workloads")),

@@ -17,7 +17,7 @@ pub(super) fn services(page: Page) -> AnyView {
         status.services.iter().filter(|it| page.shows(&it.name)).cloned().collect::<Vec<_>>()
     });
     let row = move |service: Memo<MeshServiceStatus>| {
-        let MeshServiceStatus { name, spiffe_id, .. } = service.get_untracked();
+        let MeshServiceStatus { name, spiffe_id, port_of, .. } = service.get_untracked();
         let (href, label) = (kind::path(Kind::MeshService, &name), say!("Edit {name}", name));
         let edit = move || page.editor.edit(Kind::MeshService, &service.get_untracked().name);
         let authorization = |it: &MeshServiceStatus| {
@@ -28,7 +28,7 @@ pub(super) fn services(page: Page) -> AnyView {
         };
         view! {
             <tr>
-                <th scope="row"><a class="row-name" href=href>{name}</a></th>
+                <th scope="row"><a class="row-name" href=href>{name}</a>{port_of.map(|parent| view! { <p class="quiet">{say!("Port of {parent}", parent)}</p> })}</th>
                 <td><code>{spiffe_id}</code></td>
                 {cell(service, "", |it| Some(it.protocol.as_str().to_uppercase()))}
                 {cell(service, "", authorization)}
@@ -85,7 +85,7 @@ pub(super) fn section(page: Page) -> AnyView {
 fn row(page: Page, workload: Memo<WorkloadStatus>) -> AnyView {
     let WorkloadStatus { service, name, .. } = workload.get_untracked();
     let state = move || {
-        let WorkloadStatus { state, drained, .. } = workload.get();
+        let WorkloadStatus { state, drained, standby, .. } = workload.get();
         let (symbol, tone, text) = match state {
             WorkloadState::Healthy => (Symbol::Up, Tone::Good, tr!("Healthy")),
             WorkloadState::Unhealthy => (Symbol::Down, Tone::Bad, tr!("Unhealthy")),
@@ -95,7 +95,8 @@ fn row(page: Page, workload: Memo<WorkloadStatus>) -> AnyView {
         let drained = (drained && state != WorkloadState::Revoked).then(|| {
             view! { <Badge tone=Tone::Accent symbol=Symbol::Draining text=tr!("Drained") /> }
         });
-        view! { <Badge tone symbol text /> {drained} }
+        let standby = standby.then(|| view! { <Badge tone=Tone::Neutral symbol=Symbol::HighAvailability text=tr!("Standby") /> });
+        view! { <Badge tone symbol text /> {standby} {drained} }
     };
     view! {
         <tr>

@@ -26,5 +26,6 @@ OPTIONS = {
     },
     "policies": {"type": "list", "elements": "str"},
     "pools": {"type": "list", "elements": "str"},
+    "port_of": {"type": "str"},
     "protocol": {"type": "str", "choices": ["http", "tcp"]},
 }

@@ -51,6 +51,9 @@ pub(crate) struct Apply {
     /// Roll back automatically unless `ballastctl confirm` is run within this duration, such as 90s, 5m or 1h
     #[arg(long, value_name = "TIME", value_parser = duration_ms, conflicts_with = "dry_run")]
     confirm_within: Option<u64>,
+    /// With --confirm-within: confirm the change if its traffic stays healthy, and roll it back early if not. --wait then waits for the result
+    #[arg(long, requires = "confirm_within")]
+    auto_confirm: bool,
     /// With --dry-run: exit with 0 if there are no changes, 2 if there are changes, and 1 on any error
     #[arg(long)]
     detailed_exitcode: bool,
@@ -65,7 +68,7 @@ impl Apply {
         if self.wait || self.confirm_within.is_some() {
             note("note: plan changes nothing, so --wait and --confirm-within have no effect");
         }
-        Self { dry_run: true, confirm_within: None, ..self }
+        Self { dry_run: true, confirm_within: None, auto_confirm: false, ..self }
     }
 
     /// The same for one step of a rollout, which continues only after this location's nodes have applied the change.
@@ -144,7 +147,7 @@ impl Apply {
         let mut options = ApplyOptions::default();
         options.plan = PlanOptions { prune: self.prune, label: self.label.clone() };
         options.write = write_options(self.wait);
-        options.write.dry_run = self.dry_run;
+        (options.write.dry_run, options.write.auto_confirm) = (self.dry_run, self.auto_confirm);
         options.if_index = self.expected_index(context)?;
         options.allow_empty = self.allow_empty;
         options.delete_max_percent =
@@ -218,12 +221,16 @@ impl Apply {
                 true => outcome(report, self.dry_run, is_everywhere),
                 false => outcome_of_change(report, self.dry_run, is_everywhere),
             };
-            let reminder =
-                until_ms.map(|until_ms| reminder(context.name(), Some(report.index), until_ms));
+            let reminder = until_ms.map(|until_ms| {
+                reminder(context.name(), Some(report.index), until_ms, self.auto_confirm)
+            });
             let reminder = reminder.map(|text| format!("\n{text}")).unwrap_or_default();
             output.print(&format!("{text}{outcome}{reminder}"))?;
         }
         carried_out(&written.not_applied)?;
+        if self.auto_confirm && self.wait && report.applied {
+            super::unconfirmed::await_check(&client, report.index).await?;
+        }
         let has_changes = !(report.plan.is_empty() && newer.is_empty());
         if self.detailed_exitcode && has_changes { Err(Failure::Differs) } else { Ok(()) }
     }

@@ -22,6 +22,9 @@ pub(crate) struct Delete {
     /// Roll back automatically unless `ballastctl confirm` is run within this duration, such as 5m
     #[arg(long, value_name = "TIME", value_parser = duration_ms)]
     confirm_within: Option<u64>,
+    /// With --confirm-within: confirm the change if its traffic stays healthy, and roll it back early if not. --wait then waits for the result
+    #[arg(long, requires = "confirm_within")]
+    auto_confirm: bool,
     /// Wait until every live node has applied the change
     #[arg(long)]
     wait: bool,
@@ -37,6 +40,7 @@ impl Delete {
             )));
         }
         let mut options = write_options(self.wait);
+        options.auto_confirm = self.auto_confirm;
         if let Some(revision) = self.if_revision {
             options = options.if_revision(revision);
         }
@@ -46,7 +50,10 @@ impl Delete {
             None => client.delete(self.kind, name, &options).await?,
             Some(within_ms) => {
                 let until_ms = now_ms().saturating_add(within_ms);
-                sentence = format!("{sentence}; {}", reminder(context.name(), None, until_ms));
+                sentence = format!(
+                    "{sentence}; {}",
+                    reminder(context.name(), None, until_ms, self.auto_confirm)
+                );
                 client.delete_provisionally(self.kind, name, &options, within_ms).await?
             }
         };
@@ -55,6 +62,10 @@ impl Delete {
                 "note: the team's accounts keep their resources, and its quotas and member_addresses no longer limit them",
             );
         }
-        print_written(context.output, &written, &sentence)
+        print_written(context.output, &written, &sentence)?;
+        match self.auto_confirm && self.wait {
+            true => super::unconfirmed::await_check(&client, written.index).await,
+            false => Ok(()),
+        }
     }
 }

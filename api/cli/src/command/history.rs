@@ -62,6 +62,9 @@ pub(crate) struct Rollback {
     /// Roll back automatically unless `ballastctl confirm` is run within this duration, such as 5m
     #[arg(long, value_name = "TIME", value_parser = duration_ms, conflicts_with = "dry_run")]
     confirm_within: Option<u64>,
+    /// With --confirm-within: confirm the change if its traffic stays healthy, and roll it back early if not. --wait then waits for the result
+    #[arg(long, requires = "confirm_within")]
+    auto_confirm: bool,
     /// Skip the confirmation prompt
     #[arg(short, long)]
     yes: bool,
@@ -214,7 +217,7 @@ impl Rollback {
             // The confirmation covers only the plan that was shown, not changes made since.
             if_index = Some(preview.plan.index);
         }
-        options.dry_run = self.dry_run;
+        (options.dry_run, options.auto_confirm) = (self.dry_run, self.auto_confirm);
         let until_ms = self.confirm_within.map(|within_ms| now_ms().saturating_add(within_ms));
         let written = match self.confirm_within {
             None => client.roll_back(&wanted, if_index, &options).await?,
@@ -235,8 +238,16 @@ impl Rollback {
             let is_everywhere = self.wait && written.not_applied.is_empty();
             output.print(&format!("{text}{}", outcome(report, self.dry_run, is_everywhere)))?;
             if let Some(until_ms) = until_ms.filter(|_| report.applied) {
-                output.print(&reminder(context.name(), Some(report.index), until_ms))?;
+                output.print(&reminder(
+                    context.name(),
+                    Some(report.index),
+                    until_ms,
+                    self.auto_confirm,
+                ))?;
             }
+        }
+        if self.auto_confirm && self.wait && report.applied && written.not_applied.is_empty() {
+            return super::unconfirmed::await_check(&client, report.index).await;
         }
         carried_out(&written.not_applied)
     }

@@ -1,5 +1,6 @@
 //! `ballastctl mesh`: the services of the mesh, their workloads, and who may call them.
 
+mod ca;
 pub(super) mod render;
 
 use std::time::Duration;
@@ -37,6 +38,9 @@ pub(crate) enum Mesh {
     /// Manage enrollment tokens for sidecars
     #[command(subcommand)]
     Token(Token),
+    /// Show and rotate the mesh's CA
+    #[command(subcommand)]
+    Ca(ca::Ca),
     /// Stop sending new calls to a workload
     Drain {
         #[command(flatten)]
@@ -61,7 +65,7 @@ pub(crate) enum Mesh {
 pub(crate) struct Allow {
     /// Name of the called service
     service: String,
-    /// Calling service; `ingress` for virtual servers, or `*` for every service
+    /// Calling service; `ingress` for virtual servers, `site/NAME` for one site, or `*` for every service
     #[arg(long, value_name = "SERVICE")]
     from: String,
     /// Allow only this HTTP method; can be repeated
@@ -76,7 +80,7 @@ pub(crate) struct Allow {
 pub(crate) struct Explain {
     /// Name of the called service
     service: String,
-    /// Calling service, or `ingress` for virtual servers
+    /// Calling service, `ingress` for virtual servers, or `site/NAME`
     #[arg(long, value_name = "SERVICE")]
     from: String,
     /// HTTP method [default: GET]
@@ -161,6 +165,7 @@ impl Mesh {
                     false => output.print(&render::explanation(&request.from, &explanation)),
                 }
             }
+            Self::Ca(command) => command.run(context).await,
             Self::Token(command) => command.run(context).await,
             Self::Drain { workload, force, wait, wait_timeout_s } => {
                 let drained =

@@ -225,7 +225,7 @@ fn whoever_has_to_confirm_is_told_until_when_and_how() {
         assert!(duration_ms(wrong).is_err(), "{wrong}");
     }
     assert_eq!(
-        reminder(None, Some(141), AT_MS),
+        reminder(None, Some(141), AT_MS, false),
         "will be rolled back at 2023-11-14T22:13:20Z unless you run: ballastctl confirm 141"
     );
 }

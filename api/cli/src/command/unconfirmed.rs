@@ -1,10 +1,14 @@
 //! `confirm` and `undo`: confirm or roll back changes that await confirmation.
 
-use ballast_client::Client;
+use std::time::Duration;
+
+use ballast_client::{Client, ClientError};
+use ballast_model::Diagnostic;
 use clap::Args;
 
 use super::{Context, print_written};
 use crate::failure::Failure;
+use crate::output::note;
 use crate::text::{safe, utc};
 use crate::times;
 
@@ -50,6 +54,10 @@ impl Undo {
             let left = names(&written.value.left);
             sentence.push_str(&format!("; kept resources that are still in use: {left}"));
         }
+        if !written.value.kept.is_empty() {
+            let kept = names(&written.value.kept);
+            sentence.push_str(&format!("; kept other people's later edits to {kept}"));
+        }
         print_written(context.output, &written, &sentence)
     }
 }
@@ -76,12 +84,49 @@ async fn waiting(client: &Client, named: Option<u64>) -> Result<u64, Failure> {
     }
 }
 
+/// Waits until a change is no longer pending. Fails if it was rolled back.
+pub(super) async fn await_check(client: &Client, change: u64) -> Result<(), Failure> {
+    let mut turn_count = 0;
+    while let Some(waiting) = client.unconfirmed().await?.into_iter().find(|it| it.change == change)
+    {
+        if turn_count % 15 == 0 {
+            note(&format!("checking the traffic; at most {} s left", waiting.left_ms / 1_000));
+        }
+        turn_count += 1;
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+    // It is no longer pending, so this changes nothing. The refusal says how it has ended.
+    match client.confirm(change).await {
+        Err(ClientError::Problem(problem)) if problem.code == "change_undone" => {
+            let problems = client.status().await?.diagnostics;
+            let is_evidence = |it: &&Diagnostic| {
+                it.code == "change_failed_check"
+                    && it.parameters.get("change") == Some(&change.into())
+            };
+            let evidence =
+                problems.iter().find(is_evidence).map_or(&problem.detail, |it| &it.message);
+            Err(Failure::Unfinished(format!("rolled back: {}", safe(evidence))))
+        }
+        Err(ClientError::Problem(problem)) if problem.code == "not_waiting" => {
+            note(&format!("change {change} is confirmed"));
+            Ok(())
+        }
+        other => Ok(other.map(drop)?),
+    }
+}
+
 /// Tells the user how to confirm a change before it is rolled back at `until_ms`.
-pub(super) fn reminder(context: Option<&str>, change: Option<u64>, until_ms: u64) -> String {
+pub(super) fn reminder(
+    context: Option<&str>,
+    change: Option<u64>,
+    until_ms: u64,
+    auto_confirm: bool,
+) -> String {
     let change = change.map(|change| format!(" {change}")).unwrap_or_default();
     let option = context.map(|name| format!(" --context {name}")).unwrap_or_default();
+    let check = if auto_confirm { "its traffic stays healthy or " } else { "" };
     format!(
-        "will be rolled back at {} unless you run: ballastctl confirm{change}{option}",
+        "will be rolled back at {} unless {check}you run: ballastctl confirm{change}{option}",
         utc(until_ms)
     )
 }

@@ -70,7 +70,13 @@ impl Declaration {
         }
         let mut warnings = self.notes.clone();
         warnings.extend(self.undeclared_references(&pointers, &drafts));
-        let planned = plan::plan(&Config::default(), 0, &drafts, &PlanOptions::default());
+        let mut planned = plan::plan(&Config::default(), 0, &drafts, &PlanOptions::default());
+        planned.remove_accepted(|kind, name| {
+            drafts
+                .iter()
+                .find(|it| it.kind() == kind && it.name() == name)
+                .map(|it| it.labels().clone())
+        });
         warnings.extend(planned.warnings.iter().map(|warning| self.hidden(warning)));
         let resource_count = self.lists.values().filter_map(Value::as_array).map(Vec::len).sum();
         Ok(Checked { resource_count, warnings })

@@ -334,8 +334,9 @@ impl Backup {
         if let Some(absent) = only.iter().find(|resource| !names.contains(resource)) {
             return Err(BackupError::Missing(absent.clone()));
         }
-        let only: BTreeSet<_> =
-            only.iter().cloned().chain(crate::config::derived_from(only)).collect();
+        let mut only = only.clone();
+        only.extend(self.label_sites(&only).into_iter().filter(|it| names.contains(it)));
+        only.extend(crate::config::derived_from(&only));
         // The account rules are restored only together with all users.
         if names.iter().any(|name| name.kind == Kind::User && !only.contains(name)) {
             self.account_rules = None;
@@ -343,6 +344,25 @@ impl Backup {
         let mut names = names.into_iter();
         self.resources.retain(|_| names.next().is_some_and(|name| only.contains(&name)));
         Ok(())
+    }
+
+    /// The sites and pools that the labels of these discovery sources have created. Without them, the labels would create
+    /// the sites again without their protections.
+    fn label_sites(&self, sources: &BTreeSet<ResourceRef>) -> Vec<ResourceRef> {
+        let is_chosen = |service: &Value| {
+            let name = service["source"].as_str().unwrap_or_default().to_owned();
+            sources.contains(&ResourceRef { kind: Kind::DiscoverySource, name })
+        };
+        let pools = self.resources.iter().map(|it| &it["draft"]).filter(|it| {
+            it["labels"]["ballast.lb/controller"] == crate::spec::discovery_source::CONTROLLER
+                && it["spec"]["services"].as_array().is_some_and(|it| it.iter().any(is_chosen))
+        });
+        let names = pools.filter_map(|it| it["name"].as_str());
+        names
+            .flat_map(|name| {
+                [Kind::Pool, Kind::Site].map(|kind| ResourceRef { kind, name: name.to_owned() })
+            })
+            .collect()
     }
 
     /// Returns the resources to apply to a cluster that has `config`. `seal` encrypts a secret with that cluster's key.

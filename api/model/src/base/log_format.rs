@@ -33,3 +33,7 @@ pub const EDGE: u32 = IDENTITIES;
 pub const DISCOVERY: u32 = IDENTITIES;
 /// The first format with backup schedules.
 pub const BACKUP_SCHEDULES: u32 = IDENTITIES;
+/// The first format in which the mesh's CA can be rotated, and with ports, standbys and sites in the mesh.
+pub const MESH_UPKEEP: u32 = IDENTITIES;
+/// The first format with confirmed commits that check themselves, and whose rollback keeps later edits.
+pub const CHECKED_CHANGES: u32 = IDENTITIES;

@@ -153,3 +153,18 @@ impl fmt::Display for RootFault {
         })
     }
 }
+
+/// What was wrong with the traffic after a change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum CheckFailure {
+    /// More requests failed.
+    Errors,
+    /// Requests took longer.
+    Latency,
+    /// Fewer than half as many requests succeeded.
+    Traffic,
+    /// There was too little traffic to tell, or a node did not report.
+    Inconclusive,
+}

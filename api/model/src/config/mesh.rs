@@ -14,7 +14,7 @@ use crate::base::validate::FieldErrors;
 use crate::config::rejection::Rejection;
 use crate::message;
 use crate::spec::mesh::MeshSpec;
-use crate::spec::mesh_service::{INGRESS, MeshProtocol, MeshServiceSpec};
+use crate::spec::mesh_service::{INGRESS, MeshProtocol, MeshServiceSpec, SITE_CALLER};
 use crate::spec::policy::PolicySpec;
 use crate::spec::pool::PoolSpec;
 use crate::spec::virtual_server::{Mode, Protocol, Transport, VirtualServerSpec};
@@ -31,6 +31,19 @@ impl Config {
     /// The mesh service whose workloads are the members of `pool`.
     pub fn mesh_service_of(&self, pool: &str) -> Option<&Arc<Resource<MeshServiceSpec>>> {
         self.mesh_services.iter().find(|it| it.spec.pools.iter().any(|name| name == pool))
+    }
+
+    /// Whether `name` is a mesh service, the virtual servers, or a site.
+    pub fn is_mesh_caller(&self, name: &str) -> bool {
+        match name.strip_prefix(SITE_CALLER) {
+            Some(site) => self.sites.get(site).is_some(),
+            None => name == INGRESS || self.mesh_services.get(name).is_some(),
+        }
+    }
+
+    /// Whether the mesh service `port` is a further port of `service`.
+    pub fn is_port_of(&self, port: &str, service: &str) -> bool {
+        self.mesh_services.get(port).is_some_and(|it| it.spec.port_of.as_deref() == Some(service))
     }
 
     pub(super) fn check_mesh(&self, before: &Self, draft: &AnyDraft, errors: &mut FieldErrors) {
@@ -120,6 +133,19 @@ impl Config {
             message!("mesh.reserved_name", "is reserved for the identity of virtual servers")
         });
         let spec = &draft.spec;
+        if let Some(parent) = &spec.port_of {
+            let is_nested = self.mesh_services.iter().any(|it| {
+                it.spec.port_of.as_ref().is_some_and(|of| it.name == *parent || *of == draft.name)
+            });
+            if is_nested {
+                errors.at("/spec/port_of", "not_allowed", || {
+                    message!(
+                        "mesh.nested_port",
+                        "cannot be set, because a port cannot have ports of its own"
+                    )
+                });
+            }
+        }
         for (i, name) in spec.pools.iter().enumerate() {
             let pointer = format!("/spec/pools/{i}");
             let field = self.pools.get(name).and_then(|pool| unsupported_in_pool(&pool.spec));

@@ -4,6 +4,7 @@ use super::Subject;
 use super::phrase::{Phrase, clauses, duration, if_any, join, list, term};
 use crate::base::kind::Kind;
 use crate::base::message::Message;
+use crate::base::reason::CheckFailure;
 use crate::base::words::counted;
 
 diagnoses! {
@@ -139,9 +140,15 @@ diagnoses! {
             actor: String,
             resource_count: usize,
             left_s: i64,
+            #[serde(default)]
+            auto_confirm: bool,
         }
         says "change {change} by {actor} ({resources}) will be rolled back in {left} unless it is confirmed; \
-            run `ballastctl confirm {change}`",
+            {check}run `ballastctl confirm {change}`",
+            check = match auto_confirm {
+                true => phrase!("wait for the automatic check of its traffic, or "),
+                false => Phrase::default(),
+            },
             resources = counted(*resource_count, "resource", "resources"),
             left = fine_duration(*left_s);
         /// A change was not confirmed in time and cannot be rolled back.
@@ -156,13 +163,38 @@ diagnoses! {
             undone_by: String,
             overwritten: Vec<String>,
             left: Vec<String>,
+            #[serde(default)]
+            kept: Vec<String>,
         }
         says "change {change} by {actor} was not confirmed and was rolled back by {undone_by} (change \
-            {undone_index}){overwritten}{left}",
+            {undone_index}){overwritten}{left}{kept}",
+            kept = if_any(kept, |names| phrase!("; other people's later edits to these resources were kept: {names}", names)),
             overwritten = if_any(overwritten, |names| {
                 phrase!("; later changes to these resources were also rolled back: {names}", names)
             }),
             left = if_any(left, |names| phrase!("; kept because other resources use them: {names}", names));
+        /// A change with `auto_confirm` did not pass its check. `cause` is `errors`, `latency`, `traffic` or `inconclusive`.
+        ChangeFailedCheck(Warning, "change_failed_check") {
+            change: u64,
+            actor: String,
+            cause: CheckFailure,
+            resource: String,
+            request_count: u64,
+            error_count: u64,
+            average_ms: u64,
+            earlier_request_count: u64,
+            earlier_error_count: u64,
+            earlier_average_ms: u64,
+        }
+        says "change {change} by {actor} did not pass its check, because {why}; since the change, {error_count} of \
+            {request_count} requests failed and they took {average_ms} ms on average, compared with {earlier_error_count} of \
+            {earlier_request_count} and {earlier_average_ms} ms before it",
+            why = match cause {
+                CheckFailure::Errors => phrase!("more requests to {resource} failed", resource),
+                CheckFailure::Latency => phrase!("requests to {resource} took longer", resource),
+                CheckFailure::Traffic => phrase!("fewer than half as many requests to {resource} succeeded", resource),
+                CheckFailure::Inconclusive => phrase!("there was too little traffic to tell, or part of it could not be measured"),
+            };
         /// A certificate's private key was exposed to everyone with read access to the configuration.
         KeyExposed(Warning, "certificate_key_exposed") { certificate: String }
         about Subject::new(Kind::Certificate, certificate);

@@ -39,16 +39,11 @@ diagnoses! {
                 true => phrase!("no node gets their traffic"),
                 false => by_node(causes),
             };
-        /// Another node has never been able to connect to these listeners on the owner, and no client shows that they work.
-        ListenersBlocked(Warning, "listeners_blocked") {
-            group: String,
-            node: String,
-            other: String,
-            addresses: Vec<String>,
-        }
-        about Subject::new(Kind::TrafficGroup, group).on(node);
-        says "traffic group {group}: {other} cannot connect to {addresses} on {node}, so clients probably cannot either; \
-            allow these ports in the firewall of every node",
+        /// Clients or another node cannot connect to these listeners, and no client has been seen to reach them on this node.
+        ListenersBlocked(Warning, "listeners_blocked") { virtual_server: String, node: String, addresses: Vec<String> }
+        about Subject::new(Kind::VirtualServer, virtual_server).on(node);
+        says "virtual server {virtual_server}: connections to {addresses} on {node} fail, and no client is known to have \
+            reached it there; allow these ports in the firewall of every node",
             addresses = some_of(addresses);
         /// The owner is sending VRRP advertisements but is not responding on the cluster connection.
         OwnerSilent(Warning, "group_owner_silent") { group: String, owner: String }
@@ -302,7 +297,7 @@ diagnoses! {
         /// No advertisements arrive from the owner, but it reports that it is still serving.
         OwnerNotHeard(Warning, "owner_not_heard") { owner: String }
         says "no VRRP advertisements arrive from node {owner}, but it reports that it is still serving, so it \
-            keeps the group";
+            keeps the group; allow VRRP (IP protocol 112) in the firewalls";
         /// The node is not listed in the group's failover order.
         NotInOrder(Warning, "not_in_order") {}
         says "the node is not in the group's node order";

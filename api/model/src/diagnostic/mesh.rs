@@ -1,6 +1,7 @@
 //! Problems in the service mesh.
 
 use super::Subject;
+use super::phrase::some_of;
 use crate::base::kind::Kind;
 
 diagnoses! {
@@ -32,6 +33,18 @@ diagnoses! {
         SidecarFailed(Critical, "mesh_sidecar_failed") { service: String, workload: String, error: String }
         about Subject::new(Kind::MeshService, service);
         says "workload {workload} of mesh service {service} cannot apply its configuration: {error}";
+        /// A rotation of the mesh's CA is in progress. `waiting` lists what still depends on the old CA.
+        CaRotating(Warning, "mesh_ca_rotating") { mesh: String, waiting: Vec<String> }
+        about Subject::new(Kind::Mesh, mesh);
+        says "mesh {mesh} trusts two CAs until its rotation is finished: {next}",
+            next = match waiting.is_empty() {
+                true => phrase!("run `ballastctl mesh ca finish`"),
+                false => phrase!("`ballastctl mesh ca status` shows why it waits for {waiting}", waiting = some_of(waiting)),
+            };
+        /// The certificate of the mesh's CA expires within 30 days, or has expired.
+        CaExpiring(Warning, "mesh_ca_expiring") { mesh: String, left_days: u64 }
+        about Subject::new(Kind::Mesh, mesh);
+        says "the CA of mesh {mesh} has {left_days} days of validity left; replace it with `ballastctl mesh ca rotate`";
         /// A node cannot accept sidecars.
         NotListening(Warning, "mesh_not_listening") { mesh: String, node: String, error: String }
         about Subject::new(Kind::Mesh, mesh);

@@ -133,6 +133,7 @@ samples! {
     i64 = 200_000;
     usize = 3;
     Awaited = Self::Response;
+    crate::base::reason::CheckFailure = Self::Errors;
     Clients = Self::Policy("routes".to_owned());
     Diagnostic = Hindrance::NotAnswering {}.into();
     Heard = Self { address: "10.0.0.9".to_owned(), node: Sample::sample("lb2"), priority: 196, before_ms: 643 };

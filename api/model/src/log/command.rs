@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::base::log_format::{
-    ACME, CONTROL_PLANE, DISCOVERY, EDGE, INCIDENT_ACTIONS, MEMBER_STATES_APART,
+    ACME, CHECKED_CHANGES, CONTROL_PLANE, DISCOVERY, EDGE, INCIDENT_ACTIONS, MEMBER_STATES_APART,
 };
 use crate::base::resource::{ResourceRef, Sealed};
 use crate::log::acme::IssuanceStep;
@@ -158,6 +158,9 @@ pub enum CommandBody {
         edits: Vec<Edit>,
         /// How long it waits, in ms.
         confirm_within_ms: u64,
+        /// Whether the leader checks the traffic, and confirms or undoes the change accordingly. Since format 7.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        auto_confirm: bool,
     },
     /// Records an incident action that was started or ended without a quorum and is not merged; changes nothing. Since
     /// format 7.
@@ -282,6 +285,16 @@ pub enum CommandBody {
     Undo {
         /// The entry that made it.
         change: u64,
+        /// For resources that others have edited since: what to do instead of restoring them. Since format 7.
+        #[serde(
+            default,
+            skip_serializing_if = "Vec::is_empty",
+            deserialize_with = "crate::encoding::json::buffered"
+        )]
+        merged: Vec<Edit>,
+        /// Why a change with `auto_confirm` is undone. Since format 7.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        failed_check: Option<super::check::FailedCheck>,
     },
 }
 
@@ -377,18 +390,22 @@ impl CommandBody {
     pub fn since(&self) -> u32 {
         match self {
             Self::MoveNode { .. } => 1,
+            Self::ProvisionalEdit { auto_confirm: true, .. } => CHECKED_CHANGES,
+            Self::Undo { merged, failed_check, .. }
+                if !merged.is_empty() || failed_check.is_some() =>
+            {
+                CHECKED_CHANGES
+            }
             Self::RefreshRegion { .. } => EDGE,
             Self::RecordActionChange { .. } => INCIDENT_ACTIONS,
             Self::NoteIssuance {
                 step: IssuanceStep::Fail { message_key: Some(_), .. }, ..
             } => crate::base::log_format::OPERATIONS,
             Self::NoteIssuance { .. } => ACME,
-            Self::ChangeMesh { .. } | Self::RecordMemberChange { .. } => {
-                crate::base::log_format::OPERATIONS
-            }
-            Self::RecordAccesses { .. } | Self::NoteAuditExport { .. } => {
-                crate::base::log_format::OPERATIONS
-            }
+            Self::ChangeMesh { change } => change.since(),
+            Self::NoteAuditExport { .. }
+            | Self::RecordAccesses { .. }
+            | Self::RecordMemberChange { .. } => crate::base::log_format::OPERATIONS,
             Self::BeginKeyChange
             | Self::Confirm { .. }
             | Self::CreateReplacementTicket { .. }

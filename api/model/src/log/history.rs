@@ -134,7 +134,7 @@ impl CommandBody {
             Self::RevokeSession { .. } => ("end_session", String::new()),
             Self::SetNodeRole { role, .. } => ("set_node_role", role.as_str().to_owned()),
             Self::Setup { .. } => ("set_up", String::new()),
-            Self::Undo { change } => ("undo", change.to_string()),
+            Self::Undo { change, .. } => ("undo", change.to_string()),
         })
     }
 }

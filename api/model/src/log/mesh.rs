@@ -10,10 +10,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::kind::Kind;
 use crate::base::limits::MESH_WORKLOAD_MAX_COUNT;
+use crate::base::log_format::{MESH_UPKEEP, OPERATIONS};
 use crate::base::resource::ResourceRef;
 use crate::config::rejection::Rejection;
 use crate::message;
-use crate::spec::mesh_service::INGRESS;
+use crate::spec::mesh_service::is_ingress;
 
 /// Workloads and enrollment tokens, by ID.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -69,6 +70,24 @@ pub struct Registration {
     pub certificate_expires_s: u64,
     /// The fault that the leader detected after the sidecar disconnected.
     pub fault: Option<WorkloadFault>,
+    /// Whether it gets calls only while no other workload of its pool can take them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub standby: bool,
+    /// Its further ports that pass their health checks, by the mesh service that each belongs to.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub ports: BTreeMap<String, ServedPort>,
+    /// The mesh's `ca_generation` that its sidecar has caught up with.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ca_generation: Option<u32>,
+}
+
+/// A further port of a workload.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ServedPort {
+    /// The pool that the workload joins with it.
+    pub pool: String,
+    /// Its mTLS port, at the workload's IP address.
+    pub port: u16,
 }
 
 /// Why a workload whose sidecar is not connected cannot serve.
@@ -110,6 +129,9 @@ pub struct EnrollmentToken {
     pub expires_at_ms: u64,
     /// Whether the token is consumed by its first enrollment.
     pub single_use: bool,
+    /// The CA that the token names. None if the mesh's CA had never been rotated.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ca_fingerprint: Option<String>,
 }
 
 /// A change to the registry.
@@ -192,6 +214,19 @@ impl MeshChange {
                 None
             }
         }
+    }
+
+    /// The first log format that has it.
+    pub(crate) fn since(&self) -> u32 {
+        let is_new =
+            |it: &Registration| it.standby || !it.ports.is_empty() || it.ca_generation.is_some();
+        let is_new = match self {
+            Self::CreateToken { token, .. } => token.ca_fingerprint.is_some(),
+            Self::Register(registrations) => registrations.values().any(is_new),
+            Self::Restore(saved) => saved.workloads.values().any(|it| is_new(&it.registration)),
+            _ => false,
+        };
+        if is_new { MESH_UPKEEP } else { OPERATIONS }
     }
 
     /// Its action and subject in the history. Changes by sidecars are omitted, because they would flood the history.
@@ -357,10 +392,10 @@ pub(crate) fn not_found(name: String) -> Rejection {
     Rejection::NotFound { resource: ResourceRef { kind: Kind::MeshService, name } }
 }
 
-/// The SPIFFE ID of a service, or of the virtual servers for [`INGRESS`].
-pub fn spiffe_id(trust_domain: &str, service: &str) -> String {
-    match service {
-        INGRESS => format!("spiffe://{trust_domain}/{INGRESS}"),
-        _ => format!("spiffe://{trust_domain}/service/{service}"),
+/// The SPIFFE ID of a caller: a service, the virtual servers, or a site.
+pub fn spiffe_id(trust_domain: &str, caller: &str) -> String {
+    match is_ingress(caller) {
+        true => format!("spiffe://{trust_domain}/{caller}"),
+        false => format!("spiffe://{trust_domain}/service/{caller}"),
     }
 }

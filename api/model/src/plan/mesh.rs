@@ -8,7 +8,7 @@ use crate::base::kind::Kind;
 use crate::base::resource::Spec;
 use crate::config::{AnyDraft, Config};
 use crate::message;
-use crate::spec::mesh_service::{ANY_SERVICE, INGRESS, MeshServiceSpec};
+use crate::spec::mesh_service::{ANY_SERVICE, INGRESS, MeshServiceSpec, SITE_CALLER, is_ingress};
 
 pub(super) fn warnings(config: &Config, drafts: &[AnyDraft]) -> Vec<Warning> {
     let services = merged(&config.mesh_services, drafts, |it| match it {
@@ -26,7 +26,7 @@ pub(super) fn warnings(config: &Config, drafts: &[AnyDraft]) -> Vec<Warning> {
             });
         };
         let callers = draft.spec.allow.iter().flat_map(|rule| &rule.from);
-        let callers = callers.filter(|it| ![ANY_SERVICE, INGRESS].contains(&it.as_str()));
+        let callers = callers.filter(|it| *it != ANY_SERVICE && !is_ingress(it));
         let callees = draft.spec.calls.iter().map(|call| &call.service);
         // A scoped account does not see other teams' services, so only new names are reported.
         let was = config.mesh_services.get(&draft.name);
@@ -68,7 +68,7 @@ pub(super) fn warnings(config: &Config, drafts: &[AnyDraft]) -> Vec<Warning> {
     warnings
 }
 
-/// Virtual servers that use a pool of a service that denies them, if the change touches either or a policy between them.
+/// Virtual servers and sites that use a pool of a service that denies them, if the change touches either or a policy between them.
 fn denied_ingress(
     config: &Config,
     drafts: &[AnyDraft],
@@ -88,36 +88,48 @@ fn denied_ingress(
         AnyDraft::Policy(draft) => Some(draft),
         _ => None,
     });
+    let sites = merged(&config.sites, drafts, |it| match it {
+        AnyDraft::Site(draft) => Some(draft),
+        _ => None,
+    });
     let changed: BTreeSet<_> = drafts.iter().map(|it| (it.kind(), it.name())).collect();
     let mut warnings = Vec::new();
-    for (server, spec) in servers.into_iter().filter(|(_, spec)| spec.enabled) {
-        let is_changed = changed.contains(&(Kind::VirtualServer, server))
-            || spec.policies.iter().any(|it| changed.contains(&(Kind::Policy, it.as_str())));
-        let of_policies = spec
-            .policies
+    let servers = servers.into_iter().filter(|(_, spec)| spec.enabled);
+    let servers = servers.map(|(name, it)| (Kind::VirtualServer, name, it.references()));
+    let sites = sites.into_iter().map(|(name, it)| (Kind::Site, name, it.references()));
+    for (kind, user, references) in servers.chain(sites) {
+        let used_policies = references.iter().filter(|it| it.target.kind == Kind::Policy);
+        let used_policies: Vec<_> = used_policies.map(|it| it.target.name.clone()).collect();
+        let is_changed = changed.contains(&(kind, user))
+            || used_policies.iter().any(|it| changed.contains(&(Kind::Policy, it.as_str())));
+        let of_policies = used_policies
             .iter()
             .filter_map(|it| policies.get(it.as_str()))
             .flat_map(|it| it.references());
-        let pools = spec
-            .references()
-            .into_iter()
-            .chain(of_policies)
-            .filter(|it| it.target.kind == Kind::Pool);
-        let names: BTreeSet<&str> =
+        let pools =
+            references.into_iter().chain(of_policies).filter(|it| it.target.kind == Kind::Pool);
+        let mut names: BTreeSet<&str> =
             pools.filter_map(|it| closed.get(&it.target.name).copied()).collect();
-        for name in names
-            .into_iter()
-            .filter(|name| is_changed || changed.contains(&(Kind::MeshService, *name)))
-        {
-            let message = message!(
-                "plan.mesh_ingress_denied",
-                "mesh service {name} will deny its requests, because no rule there allows ingress",
-                name
-            );
-            warnings.push(
-                Warning::about("mesh_call_denied", Kind::VirtualServer, server, message)
-                    .naming(Kind::MeshService, name),
-            );
+        names.retain(|name| {
+            (is_changed || changed.contains(&(Kind::MeshService, *name)))
+                && (kind != Kind::Site || !services[name].admits(&format!("{SITE_CALLER}{user}")))
+        });
+        for name in names {
+            let message = match kind {
+                Kind::Site => message!(
+                    "plan.mesh_site_denied",
+                    "mesh service {name} will deny its requests, because no rule there allows site/{site} or ingress",
+                    name,
+                    site = user
+                ),
+                _ => message!(
+                    "plan.mesh_ingress_denied",
+                    "mesh service {name} will deny its requests, because no rule there allows ingress",
+                    name
+                ),
+            };
+            let warning = Warning::about("mesh_call_denied", kind, user, message);
+            warnings.push(warning.naming(Kind::MeshService, name));
         }
     }
     warnings

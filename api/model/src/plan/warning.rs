@@ -8,7 +8,7 @@ use serde_json::{Map, Value, json};
 use super::Plan;
 use crate::base::kind::Kind;
 use crate::base::message::Message;
-use crate::base::resource::ResourceRef;
+use crate::base::resource::{Labels, ResourceRef};
 use crate::diagnostic::{Diagnostic, ServingProblem, Severity, Subject};
 use crate::message;
 
@@ -109,6 +109,22 @@ impl Plan {
             self.warnings.push(sentence(&diagnostic));
             self.diagnostics.push(diagnostic);
         }
+    }
+
+    /// Removes the warnings that their resource accepts with the label `ballast.lb/accept-CODE=true`.
+    pub fn remove_accepted(&mut self, labels_of: impl Fn(Kind, &str) -> Option<Labels>) {
+        let is_accepted = |warning: &Diagnostic| {
+            let labels = warning
+                .resource
+                .as_ref()
+                .and_then(|it| labels_of(Kind::from_noun(&it.kind)?, &it.name));
+            labels.is_some_and(|it| {
+                it.get(&format!("ballast.lb/accept-{}", warning.code))
+                    .is_some_and(|it| it == "true")
+            })
+        };
+        let warnings = self.take_warnings();
+        self.warn(warnings.into_iter().filter(|it| !is_accepted(it)));
     }
 
     /// Removes all warnings and returns them with their codes.

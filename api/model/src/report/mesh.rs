@@ -14,10 +14,14 @@ use crate::spec::mesh_service::{MeshAllowRule, MeshAuthorization, MeshProtocol};
 pub struct MeshStatus {
     /// The SPIFFE trust domain. Absent if the cluster has no mesh.
     pub trust_domain: Option<String>,
-    /// The certificate of the mesh's CA, in PEM format.
+    /// The certificate of the mesh's CA, in PEM format. During a rotation, it is that of the new CA.
     pub ca_pem: String,
     /// The SHA-256 fingerprint of that certificate, for `ballastd sidecar --ca-fingerprint`.
     pub ca_fingerprint: String,
+    /// When that certificate expires, in ms since the Unix epoch.
+    pub ca_expires_at_ms: u64,
+    /// The rotation of the CA that is in progress, if there is one.
+    pub ca_rotation: Option<MeshCaRotation>,
     /// The addresses at which the traffic nodes accept sidecars, as `host:port`.
     pub servers: Vec<String>,
     /// The services.
@@ -32,6 +36,68 @@ pub struct MeshStatus {
     pub unreachable_nodes: Vec<String>,
 }
 
+/// A rotation of the mesh's CA. Workloads are listed as `service/name`, and tokens as `service/id`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(default)]
+pub struct MeshCaRotation {
+    /// How far it has come.
+    pub step: MeshCaStep,
+    /// The SHA-256 fingerprint of the old CA.
+    pub old_ca_fingerprint: String,
+    /// Traffic nodes that have not completed the step.
+    pub waiting_nodes: Vec<String>,
+    /// Running workloads that have not completed the step. A sidecar that is too old for a rotation never does.
+    pub waiting_workloads: Vec<String>,
+    /// Stopped workloads that have no certificate from the new CA. After the rotation, they need a new token.
+    pub stopped_workloads: Vec<String>,
+    /// Workloads whose `--ca-fingerprint` is not the new CA's. After the rotation, their replacements cannot enroll.
+    pub pinned_workloads: Vec<String>,
+    /// Unexpired enrollment tokens that name the old CA. They stop working after the rotation.
+    pub old_tokens: Vec<String>,
+}
+
+/// A step in the rotation of the mesh's CA.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum MeshCaStep {
+    /// Nodes and sidecars are learning to trust the new CA. The old one still issues the certificates.
+    #[default]
+    Distributing,
+    /// They are getting certificates from the new CA.
+    Reissuing,
+    /// Everything that is running uses the new CA. The old one is trusted until the rotation is finished.
+    Switched,
+}
+
+impl MeshCaRotation {
+    /// Everything that still depends on the old CA.
+    pub fn obstacles(&self) -> impl Iterator<Item = &String> {
+        let waiting = self.waiting_nodes.iter().chain(&self.waiting_workloads);
+        waiting.chain(&self.stopped_workloads).chain(&self.pinned_workloads).chain(&self.old_tokens)
+    }
+}
+
+/// A request to rotate the mesh's CA. Without any field, the cluster generates the new CA.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields, default)]
+pub struct MeshCaRequest {
+    /// The certificate of your own CA, usually an intermediate CA, in PEM format. Its issuers may follow it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub certificate_pem: Option<String>,
+    /// Its private key, unencrypted, in PEM format. It is stored encrypted and never returned.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub private_key_pem: Option<String>,
+}
+
+impl std::fmt::Debug for MeshCaRequest {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("MeshCaRequest").finish_non_exhaustive()
+    }
+}
+
 /// A service in the mesh.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -41,6 +107,8 @@ pub struct MeshServiceStatus {
     pub name: String,
     /// Its SPIFFE ID.
     pub spiffe_id: String,
+    /// The service whose workloads serve it on a further port, if it is a port.
+    pub port_of: Option<String>,
     /// Its protocol.
     pub protocol: MeshProtocol,
     /// What happens to calls that no rule allows.
@@ -71,6 +139,10 @@ pub struct WorkloadStatus {
     pub since_ms: u64,
     /// Whether an operator has drained it.
     pub drained: bool,
+    /// Whether it gets calls only while no other workload of its pool can take them.
+    pub standby: bool,
+    /// The services that it serves on further ports. A port that fails its health checks is not listed.
+    pub ports: Vec<String>,
     /// The node that its sidecar is connected to. Absent if it is not connected.
     pub node: Option<String>,
     /// The version of its sidecar.
@@ -90,7 +162,7 @@ pub struct WorkloadStatus {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(default)]
 pub struct MeshEdge {
-    /// The calling service, or `ingress`.
+    /// The calling service, `ingress` or `site/NAME`.
     pub from: String,
     /// The called service.
     pub to: String,
@@ -113,7 +185,7 @@ pub struct MeshEdge {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(default)]
 pub struct DeniedCall {
-    /// The calling service, or `ingress`.
+    /// The calling service, `ingress` or `site/NAME`.
     pub from: String,
     /// The called service.
     pub to: String,
@@ -175,7 +247,7 @@ impl std::fmt::Debug for MeshToken {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct MeshExplainRequest {
-    /// The calling service, or `ingress`.
+    /// The calling service, `ingress` or `site/NAME`.
     pub from: String,
     /// The HTTP method. Defaults to `GET`.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -16,6 +16,13 @@ use crate::message;
 /// The value of the label `ballast.lb/controller` on the sites and pools that container labels create.
 pub const CONTROLLER: &str = "discovery";
 
+/// Whether a site that labels have created has settings that do not come from them.
+pub fn is_edited(name: &str, site: &site::SiteSpec) -> bool {
+    let mut created = site::SiteSpec::new(site.domains.clone(), site.virtual_servers.clone());
+    (created.pool, created.acme) = (name.to_owned(), site.acme.clone());
+    *site != created
+}
+
 /// A Consul catalog, or a Docker or Podman engine. Pools take members from it with `services`. Each traffic node watches
 /// it independently.
 #[settings]

@@ -32,6 +32,9 @@ pub struct MeshSpec {
     pub certificate_lifetime_s: u32,
     /// The CA's certificate and private key, encrypted with the cluster key. Set by the server only, never returned.
     pub ca_sealed: Option<Sealed>,
+    /// Increases with each step of a CA rotation. Set by the server only, never returned.
+    #[field(since = MESH_UPKEEP)]
+    pub ca_generation: u32,
 }
 
 impl Spec for MeshSpec {
@@ -49,13 +52,15 @@ impl Spec for MeshSpec {
     }
 
     fn inherit(&mut self, previous: &Self) {
-        if self.ca_sealed.is_none() {
+        // A rollback or a restore must not bring back a CA that the workloads no longer use.
+        if self.ca_sealed.is_none() || self.ca_generation < previous.ca_generation {
             self.ca_sealed.clone_from(&previous.ca_sealed);
+            self.ca_generation = previous.ca_generation;
         }
     }
 
     fn redact(&mut self) {
-        self.ca_sealed = None;
+        (self.ca_sealed, self.ca_generation) = (None, 0);
     }
 
     fn sealed(&self) -> Option<&Sealed> {
@@ -67,6 +72,7 @@ impl Spec for MeshSpec {
     }
 
     fn server_only_field(&self) -> Option<&'static str> {
-        self.ca_sealed.as_ref().map(|_| "ca_sealed")
+        let generation = (self.ca_generation != 0).then_some("ca_generation");
+        self.ca_sealed.as_ref().map(|_| "ca_sealed").or(generation)
     }
 }

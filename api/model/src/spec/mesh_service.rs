@@ -13,6 +13,15 @@ use crate::message;
 pub const INGRESS: &str = "ingress";
 /// The caller that stands for every service, but not for [`INGRESS`].
 pub const ANY_SERVICE: &str = "*";
+/// What precedes a site's name when it is a caller.
+pub const SITE_CALLER: &str = "site/";
+/// Longest name of a site that can be a caller. The name must fit into a TLS server name.
+const SITE_CALLER_MAX_CHARS: usize = 120;
+
+/// Whether `caller` is the virtual servers, or one of their sites.
+pub fn is_ingress(caller: &str) -> bool {
+    caller == INGRESS || caller.starts_with(SITE_CALLER)
+}
 
 /// A service in the mesh. Its name is the identity of its workloads, each of which is an application with a sidecar.
 #[settings(default)]
@@ -40,6 +49,10 @@ pub struct MeshServiceSpec {
     pub calls: Vec<MeshCall>,
     /// Lets pods enroll with their Kubernetes service account token. If omitted, sidecars need an enrollment token.
     pub kubernetes: Option<MeshKubernetes>,
+    /// Name of the service whose workloads serve this one on a further port, with the sidecar option `--port`. A port has
+    /// its own protocol, pools and rules, and the identity of that service.
+    #[field(since = MESH_UPKEEP)]
+    pub port_of: Option<String>,
 }
 
 /// The protocol of a mesh service.
@@ -69,8 +82,8 @@ pub enum MeshAuthorization {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct MeshAllowRule {
-    /// Names of the calling services. `ingress` stands for the cluster's virtual servers, and `*` for every service
-    /// except `ingress`.
+    /// Names of the calling services. `ingress` stands for the cluster's virtual servers and all their sites, `site/NAME`
+    /// for one site, and `*` for every service except `ingress`.
     #[field(count = 1..=MESH_LIST_MAX_COUNT)]
     pub from: Vec<String>,
     /// HTTP methods, such as `GET`. If empty, every method is allowed.
@@ -115,14 +128,28 @@ impl MeshAllowRule {
 
     /// Whether `from` covers `caller`.
     pub fn applies_to(&self, caller: &str) -> bool {
-        self.from.iter().any(|it| it == caller || (it == ANY_SERVICE && caller != INGRESS))
+        let all = if is_ingress(caller) { INGRESS } else { ANY_SERVICE };
+        self.from.iter().any(|it| it == caller || it == all)
     }
 
     fn validate(&self, protocol: MeshProtocol, errors: &mut FieldErrors) {
         each(errors, "from", &self.from, |errors, i, name| {
+            let site = name.strip_prefix(SITE_CALLER);
             if name != ANY_SERVICE {
-                validate::name(errors, &i.to_string(), name);
+                validate::name(errors, &i.to_string(), site.unwrap_or(name));
             }
+            errors.require(
+                site.is_none_or(|it| it.len() <= SITE_CALLER_MAX_CHARS),
+                i,
+                "too_long",
+                || {
+                    message!(
+                        "mesh.site_name_too_long",
+                        "must name a site with at most {max} characters",
+                        max = SITE_CALLER_MAX_CHARS
+                    )
+                },
+            );
         });
         for (field, list) in [("methods", &self.methods), ("path_prefixes", &self.path_prefixes)] {
             require_http(errors, field, protocol, !list.is_empty());
@@ -164,6 +191,12 @@ impl MeshServiceSpec {
         callers.chain(self.calls.iter().map(|call| &call.service)).any(|it| it == service)
     }
 
+    /// The sites that the rules name. They call with an identity of their own, and all others as [`INGRESS`].
+    pub fn named_sites(&self) -> BTreeSet<&str> {
+        let callers = self.allow.iter().flat_map(|rule| &rule.from);
+        callers.filter_map(|it| it.strip_prefix(SITE_CALLER)).collect()
+    }
+
     fn validate_calls(&self, errors: &mut FieldErrors) {
         let (mut services, mut ports) = (BTreeSet::new(), BTreeSet::new());
         each(errors, "calls", &self.calls, |errors, i, call| {
@@ -191,6 +224,13 @@ impl Spec for MeshServiceSpec {
             errors.within(i, |errors| rule.validate(self.protocol, errors));
         });
         self.validate_calls(errors);
+        for (field, is_set) in
+            [("calls", !self.calls.is_empty()), ("kubernetes", self.kubernetes.is_some())]
+        {
+            errors.require(self.port_of.is_none() || !is_set, field, "not_allowed", || {
+                message!("mesh.not_on_port", "belongs on the service that port_of names")
+            });
+        }
         let Some(MeshKubernetes { service_accounts, .. }) = &self.kubernetes else { return };
         errors.within("kubernetes", |errors| {
             each(errors, "service_accounts", service_accounts, |errors, i, account| {
@@ -213,7 +253,10 @@ impl Spec for MeshServiceSpec {
         let provider = self.kubernetes.iter().map(|it| {
             Reference::new("/spec/kubernetes/jwt_provider", Kind::JwtProvider, &it.jwt_provider)
         });
+        let parent =
+            self.port_of.iter().map(|it| Reference::new("/spec/port_of", Kind::MeshService, it));
         Reference::list("/spec/pools", Kind::Pool, &self.pools)
+            .chain(parent)
             .chain(Reference::list("/spec/policies", Kind::Policy, &self.policies))
             .chain(provider)
             .collect()

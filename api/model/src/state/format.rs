@@ -35,7 +35,7 @@ impl State {
         (!names.is_empty()).then(|| names.join(", "))
     }
 
-    fn do_all_read(&self, format: u32) -> bool {
+    pub(super) fn do_all_read(&self, format: u32) -> bool {
         self.config.nodes.iter().all(|node| self.format_of(node.spec.node_id) >= format)
     }
 
@@ -57,6 +57,11 @@ impl State {
     /// Whether every node reads that what operators want of members stands apart.
     pub fn keeps_member_states_apart(&self) -> bool {
         self.do_all_read(MEMBER_STATES_APART)
+    }
+
+    /// Whether every node reads a workload's further ports, its CA, and that it is a standby.
+    pub fn keeps_workload_details(&self) -> bool {
+        self.do_all_read(MESH_UPKEEP)
     }
 
     /// Whether every node reads incident actions.

@@ -27,6 +27,7 @@ impl AnyDraft {
             Self::Mesh(draft) => {
                 if let Some(present) = config.meshes.get(&draft.name) {
                     draft.spec.ca_sealed.clone_from(&present.spec.ca_sealed);
+                    draft.spec.ca_generation = present.spec.ca_generation;
                 }
             }
             Self::Certificate(draft) => {

@@ -22,9 +22,12 @@ use crate::base::validate::FieldErrors;
 use crate::config::edits::{Edit, EditAction};
 use crate::config::rejection::Rejection;
 use crate::config::{AnyDraft, Rules};
+use crate::log::check::FailedCheck;
 use crate::log::command::{Command, CommandBody};
 use crate::message;
 use crate::spec::pool::member_states::MemberStates;
+
+mod later;
 
 /// Maximum number of rolled-back changes to remember.
 const UNDONE_MAX_COUNT: usize = 8;
@@ -42,6 +45,9 @@ pub struct ProvisionalChange {
     pub actor: String,
     /// The confirmation timeout, in ms.
     pub confirm_within_ms: u64,
+    /// Whether the leader checks the traffic, and confirms or rolls back the change accordingly.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub auto_confirm: bool,
     /// The edits that restore the affected resources.
     edits_back: Vec<Edit>,
     /// The members' admin states immediately after the change, by pool.
@@ -50,12 +56,17 @@ pub struct ProvisionalChange {
     /// Affected resources that were changed again later. A rollback reverts those later changes too.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub changed_since: BTreeSet<ResourceRef>,
+    /// The affected resources that somebody else has edited, as they were just before that. A rollback keeps those edits.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    before_others: Vec<Edit>,
 }
 
-/// The log index determines every field except `changed_since`.
+/// The log index determines every field except the two that later edits add to.
 impl PartialEq for ProvisionalChange {
     fn eq(&self, other: &Self) -> bool {
-        self.index == other.index && self.changed_since == other.changed_since
+        self.index == other.index
+            && self.changed_since == other.changed_since
+            && self.before_others.len() == other.before_others.len()
     }
 }
 
@@ -73,10 +84,16 @@ pub struct UndoneChange {
     pub undone_at_ms: u64,
     /// Who rolled the change back, or `node/<name>` if the confirmation timeout expired.
     pub undone_by: String,
-    /// Resources whose later changes by others were also reverted.
+    /// Resources whose later changes were also reverted.
     pub overwritten: Vec<ResourceRef>,
     /// Resources that the change created and that were kept because other resources use them.
     pub left: Vec<ResourceRef>,
+    /// Resources whose later edits by others were kept. Where those set the same fields, the change was not reverted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub kept: Vec<ResourceRef>,
+    /// The evidence, if the change was made with `auto_confirm` and did not pass its check.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failed_check: Option<FailedCheck>,
 }
 
 impl ProvisionalChange {
@@ -100,27 +117,18 @@ impl State {
     ) -> Result<Vec<ResourceRef>, Rejection> {
         match &command.body {
             CommandBody::Confirm { change } => self.take_pending(*change).map(|_| Vec::new()),
-            CommandBody::ProvisionalEdit { edits, confirm_within_ms } => {
-                self.edit_provisionally(rules, index, command, edits, *confirm_within_ms)
+            CommandBody::ProvisionalEdit { edits, confirm_within_ms, auto_confirm } => self
+                .edit_provisionally(
+                    rules,
+                    index,
+                    command,
+                    edits,
+                    (*confirm_within_ms, *auto_confirm),
+                ),
+            CommandBody::Undo { change, merged, failed_check } => {
+                self.undo((*change, merged, failed_check.clone()), index, command)
             }
-            CommandBody::Undo { change } => self.undo(*change, index, command),
             _ => Ok(Vec::new()),
-        }
-    }
-
-    /// Records later changes to the resources of a pending change. Member states and incident actions are
-    /// exempt: they survive a rollback.
-    pub(super) fn note_changed_since(&mut self, body: &CommandBody, changed: &[ResourceRef]) {
-        if self.cluster.provisional.is_empty() || body.is_operation() {
-            return;
-        }
-        let changed: BTreeSet<&ResourceRef> = changed.iter().collect();
-        for waiting in &mut Arc::make_mut(&mut self.cluster).provisional {
-            let again: Vec<_> =
-                waiting.touched().filter(|resource| changed.contains(resource)).collect();
-            if !again.is_empty() {
-                Arc::make_mut(waiting).changed_since.extend(again);
-            }
         }
     }
 
@@ -130,7 +138,7 @@ impl State {
         index: u64,
         command: &Command,
         edits: &[Edit],
-        confirm_within_ms: u64,
+        (confirm_within_ms, auto_confirm): (u64, bool),
     ) -> Result<Vec<ResourceRef>, Rejection> {
         check_kinds(edits)?;
         let before = self.config.clone();
@@ -148,10 +156,6 @@ impl State {
         bounded(waiting_count, PROVISIONAL_CHANGE_MAX_COUNT, || {
             message!("rejection.limit_unconfirmed", "changes awaiting confirmation")
         })?;
-        let back = |it: &&ResourceRef| match before.resource(it.kind, &it.name) {
-            Some(resource) => Edit::put(before.declared(&resource), resource.uid()),
-            None => Edit::delete(it.kind, &it.name),
-        };
         let pools = touched.iter().filter(|it| it.kind == Kind::Pool);
         let pools = pools.filter_map(|it| self.config.pools.get(&it.name));
         let states = pools.map(|pool| (pool.name.clone(), pool.spec.member_states()));
@@ -160,9 +164,11 @@ impl State {
             at_ms: command.at_ms,
             actor: command.origin.actor.clone(),
             confirm_within_ms,
-            edits_back: touched.iter().map(back).collect(),
+            auto_confirm,
+            edits_back: touched.iter().map(|it| before.edit_to_restore(it)).collect(),
             member_states: states.filter(|(_, states)| !states.is_empty()).collect(),
             changed_since: BTreeSet::new(),
+            before_others: Vec::new(),
         };
         if self.cluster.key_change.is_some() && waiting.edits_back.iter().any(holds_secret) {
             let mut errors = FieldErrors::default();
@@ -201,23 +207,32 @@ impl State {
 
     fn undo(
         &mut self,
-        change: u64,
+        (change, merged, failed_check): (u64, &[Edit], Option<FailedCheck>),
         index: u64,
         command: &Command,
     ) -> Result<Vec<ResourceRef>, Rejection> {
         let change = self.take_pending(change)?;
-        let used = self.config.used_by_others(&change.edits_back);
+        let kept: BTreeSet<_> = merged.iter().map(Edit::resource).collect();
+        let mut back = change.edits_back.clone();
+        back.retain(|it| !kept.contains(&it.resource()));
+        // What the merged resources refer to must stay too, so they do not count as part of the rollback here.
+        let with_merged = self.config.with_nodes(merged, index, command.at_ms);
+        let used = with_merged.used_by_others(&back);
         let is_to_do = |edit: &&Edit| {
             let is_there = || self.config.resource(edit.kind, &edit.name).is_some();
             !matches!(edit.action, EditAction::Delete)
                 || (is_there() && !used.contains(&edit.resource()))
         };
-        let edits = change.edits_back.iter().filter(is_to_do);
+        let edits = back.iter().chain(merged).filter(is_to_do);
         let edits: Vec<Edit> = edits.map(|edit| self.with_current_states(&change, edit)).collect();
         let next = self.config.edited_under(Rules::Committed, &edits, index, command.at_ms)?;
         let changed = self.replace_config(next, &edits);
         let restored: BTreeSet<&ResourceRef> = changed.iter().collect();
-        let overwritten = change.changed_since.iter().filter(|it| restored.contains(it));
+        let mut overwritten = change.changed_since.clone();
+        overwritten.extend(
+            change.before_others.iter().map(Edit::resource).filter(|it| !kept.contains(it)),
+        );
+        let overwritten = overwritten.iter().filter(|it| restored.contains(it));
         let undone = UndoneChange {
             index: change.index,
             actor: change.actor.clone(),
@@ -226,10 +241,12 @@ impl State {
             undone_by: command.origin.actor.clone(),
             overwritten: overwritten.take(NAMED_MAX_COUNT).cloned().collect(),
             left: used.into_iter().take(NAMED_MAX_COUNT).collect(),
+            kept: kept.into_iter().take(NAMED_MAX_COUNT).collect(),
+            failed_check,
         };
-        let kept = &mut Arc::make_mut(&mut self.cluster).undone;
-        kept.insert(0, undone);
-        kept.truncate(UNDONE_MAX_COUNT);
+        let recent = &mut Arc::make_mut(&mut self.cluster).undone;
+        recent.insert(0, undone);
+        recent.truncate(UNDONE_MAX_COUNT);
         Ok(changed)
     }
 

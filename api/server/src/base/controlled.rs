@@ -2,6 +2,8 @@
 //!
 //! Invariant: operations on the whole configuration leave them alone, unless the caller selects them.
 
+use std::sync::Arc;
+
 use ballast_model::plan::{Plan, PlanAction, Warning};
 use ballast_model::spec::discovery_source;
 use ballast_model::{AnyDraft, Config, Edit, EditAction, Kind, Message, message};
@@ -22,7 +24,7 @@ pub(crate) fn overwritten(config: &Config, kind: Kind, name: &str) -> Option<War
         true => message!(
             "warning.managed_by_labels",
             "container labels created it, so its domains, virtual servers, acme and services are managed for you; other \
-             changes are kept, but not exported"
+             changes are kept"
         ),
         false => message!(
             "warning.managed_by_controller",
@@ -53,6 +55,23 @@ pub(crate) fn check_label_kept(before: &Config, edits: &[Edit]) -> Answer<()> {
         }
     }
     Ok(())
+}
+
+/// The configuration for an export. It keeps the sites from labels that someone has edited, with their pools, because the
+/// labels would create them again without their protections.
+pub(crate) fn exported(config: &Config) -> Config {
+    let mut exported = config.filtered(|_, labels| !labels.contains_key(LABEL));
+    let from_labels = config
+        .sites
+        .iter()
+        .filter(|it| it.labels.get(LABEL).is_some_and(|it| it == discovery_source::CONTROLLER));
+    for site in from_labels.filter(|it| discovery_source::is_edited(&it.name, &it.spec)) {
+        exported.sites = exported.sites.with(Arc::clone(site));
+        if let Some(pool) = config.pools.get(&site.name) {
+            exported.pools = exported.pools.with(Arc::clone(pool));
+        }
+    }
+    exported
 }
 
 /// Removes their deletions from a plan.

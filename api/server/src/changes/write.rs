@@ -40,6 +40,9 @@ pub(crate) const WAIT_MAX_MS: u64 = 60_000;
 /// How long this node may take to apply what the cluster has committed before it answers anyway.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The shortest `confirm_within_ms` with `auto_confirm`. The check needs several samples of the metrics history.
+const AUTO_CONFIRM_MIN_MS: u64 = 60_000;
+
 /// What an edit is reckoned to hold at least, in bytes.
 const EDIT_BYTES: usize = 256;
 
@@ -221,13 +224,18 @@ impl Done {
 
 /// The same as a change that waits to be confirmed, where the caller asks for that (`confirm_within_ms`).
 fn provisional(call: &Call, body: CommandBody) -> Answer<CommandBody> {
+    let auto_confirm = call.flag("auto_confirm")?;
     if call.parameter("confirm_within_ms").is_none() {
-        return Ok(body);
+        let why = message!("api.auto_confirm_alone", "requires confirm_within_ms");
+        return if auto_confirm { Err(Failure::parameter("auto_confirm", why)) } else { Ok(body) };
     }
-    let (min_ms, max_ms) = (CONFIRM_WITHIN_MIN_MS, CONFIRM_WITHIN_MAX_MS);
+    let min_ms = if auto_confirm { AUTO_CONFIRM_MIN_MS } else { CONFIRM_WITHIN_MIN_MS };
+    let max_ms = CONFIRM_WITHIN_MAX_MS;
     let confirm_within_ms = call.number("confirm_within_ms", max_ms, min_ms, max_ms)?;
     Ok(match body {
-        CommandBody::Edit { edits } => CommandBody::ProvisionalEdit { edits, confirm_within_ms },
+        CommandBody::Edit { edits } => {
+            CommandBody::ProvisionalEdit { edits, confirm_within_ms, auto_confirm }
+        }
         other => other,
     })
 }

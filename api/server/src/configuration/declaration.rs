@@ -120,12 +120,14 @@ async fn with_warnings(
 ) -> Answer<Plan> {
     let reports = outlook::observed(call, &before.config, is_dry_run).await;
     let (app, scope) = (Arc::clone(&call.app), call.scope().clone());
+    let actor = call.actor().to_owned();
     // Even a small declaration needs a pass over every virtual server.
     heavy(usize::MAX, move || {
         outlook::add_warnings(&mut plan, &before.config, &next, &reports);
         plan.warn(warnings(&app, &next, &plan));
         plan.warn(reverts::warnings(&app, [&before.config, &next], &plan));
-        plan.warn(unconfirmed::warnings(&before.cluster, &plan));
+        plan.warn(unconfirmed::warnings(&before, &actor, &plan));
+        plan.remove_accepted(|kind, name| Some(next.resource(kind, name)?.labels().clone()));
         scope::limit_plan(&scope, &before.config, &next, &mut plan);
         plan
     })

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use axum::http::{Method, StatusCode};
 use ballast_model::api::UnconfirmedChange;
 use ballast_model::plan::{Plan, PlanAction, Warning};
-use ballast_model::{Cluster, CommandBody, Message, ProvisionalChange, ResourceRef, Role, message};
+use ballast_model::{CommandBody, Message, ProvisionalChange, ResourceRef, Role, State, message};
 use serde_json::json;
 
 use crate::base::failure::{self, Answer, Failure};
@@ -61,7 +61,8 @@ async fn confirm(call: &Call) -> Answer {
 
 async fn undo(call: &Call) -> Answer {
     let change = named(call)?;
-    let done = write::commit(call, CommandBody::Undo { change }, Vec::new()).await?;
+    let body = call.app.fresh_snapshot().await?.state.undo_command(change, None);
+    let done = write::commit(call, body, Vec::new()).await?;
     let undone = done.state.cluster.undone.iter().find(|undone| undone.index == change);
     let Some(undone) = undone else {
         return Err(Failure::not_found(message!(
@@ -90,6 +91,7 @@ fn shown(app: &App, change: &ProvisionalChange) -> UnconfirmedChange {
         actor: change.actor.clone(),
         at_ms: change.at_ms,
         left_ms: u64::try_from(left(app, change).as_millis()).unwrap_or(u64::MAX),
+        auto_confirm: change.auto_confirm,
         resource_count: change.touched().len(),
         resources: change.touched().take(NAMED_MAX_COUNT).collect(),
         changed_since: change.changed_since.iter().take(NAMED_MAX_COUNT).cloned().collect(),
@@ -97,9 +99,10 @@ fn shown(app: &App, change: &ProvisionalChange) -> UnconfirmedChange {
 }
 
 /// Warns about resources in `plan` that would be reverted if a pending unconfirmed change is rolled back.
-pub(crate) fn warnings(cluster: &Cluster, plan: &Plan) -> Vec<Warning> {
+pub(crate) fn warnings(state: &State, actor: &str, plan: &Plan) -> Vec<Warning> {
     let mut warnings = Vec::new();
-    for change in &cluster.provisional {
+    for change in state.cluster.provisional.iter().filter(|it| !state.keeps_later_edits(it, actor))
+    {
         let touched: BTreeSet<ResourceRef> = change.touched().collect();
         let items = plan.items.iter().filter(|item| item.action != PlanAction::Unchanged);
         let again = items.filter(|item| touched.contains(&item.resource));

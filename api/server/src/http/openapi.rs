@@ -285,6 +285,11 @@ fn query_parameter(name: &str) -> ParameterText {
             "With prune: accept a configuration that contains no resources, and delete all \
              resources of the kinds it lists",
         ),
+        "auto_confirm" => (
+            json!({ "type": "boolean", "default": false }),
+            "With confirm_within_ms of at least a minute: confirm the change if its traffic stays healthy, and roll it back \
+             early if it does not",
+        ),
         "confirm_within_ms" => (
             json!({
                 "type": "integer",

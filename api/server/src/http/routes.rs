@@ -27,7 +27,7 @@ const WRITE: &[&str] = &["dry_run", "note", "wait", "wait_timeout_ms"];
 
 /// The same where the write can be undone by itself.
 const PROVISIONAL_WRITE: &[&str] =
-    &["confirm_within_ms", "dry_run", "note", "wait", "wait_timeout_ms"];
+    &["auto_confirm", "confirm_within_ms", "dry_run", "note", "wait", "wait_timeout_ms"];
 
 const VIEWER: Access = Access::AtLeast(Role::Viewer);
 const OPERATOR: Access = Access::AtLeast(Role::Operator);
@@ -202,6 +202,7 @@ fn declarations() -> Vec<Route> {
         .for_limited()
         .with_parameters(&[
             "allow_empty",
+            "auto_confirm",
             "confirm_within_ms",
             "delete_max_percent",
             "dry_run",

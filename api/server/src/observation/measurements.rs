@@ -288,7 +288,10 @@ fn nodes(call: &Call, config: &Config) -> Answer<Vec<(String, u64)>> {
 }
 
 /// Fetches one node's metrics, or the reason why they are unavailable.
-async fn measured_by(app: &App, id: u64, ask: &Ask) -> Result<Measured, String> {
+///
+/// # Errors
+/// The node does not respond, or keeps no metrics history.
+pub async fn measured_by(app: &App, id: u64, ask: &Ask) -> Result<Measured, String> {
     if id == app.store.node_id() {
         let reading = timeout(READ_TIMEOUT, app.node.measured(ask.clone())).await;
         return reading.unwrap_or_else(|_| Err("reading the metrics history timed out".to_owned()));

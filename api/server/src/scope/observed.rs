@@ -109,7 +109,7 @@ pub fn limit_diagnostics(scope: &Scope, config: &Config, all: &mut Vec<Diagnosti
                 return Some(diagnostic);
             }
             // The clients that fail may be another team's, and only the group's owner can act.
-            Some(it) if matches!(&*diagnostic.code, "failover_advised" | "listeners_blocked") => {
+            Some(it) if diagnostic.code == "failover_advised" => {
                 config.traffic_groups.get(&it.name).is_some_and(|it| scope.owns(&it.labels))
             }
             Some(it) => Kind::from_noun(&it.kind).is_some_and(|kind| sees(kind, &it.name)),

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use ballast_clock::now_ms;
+use ballast_model::check::FailedCheck;
 use ballast_model::diagnostic::{ClusterProblem, short};
 use ballast_model::status::ClusterStatus;
 use ballast_model::{
-    Command, CommandBody, Diagnostic, Message, Origin, ProvisionalChange, ResourceRef, Snapshot,
-    UndoneChange,
+    Command, Diagnostic, Message, Origin, ProvisionalChange, ResourceRef, Snapshot, UndoneChange,
 };
 use ballast_raft_store::History;
 
@@ -34,7 +34,8 @@ pub(crate) async fn problems(app: &App, snapshot: &Snapshot) -> Vec<Diagnostic> 
     let waiting = cluster.provisional.iter().map(|change| {
         let left = left(app, change);
         let refusal = if left.is_zero() { refusal(snapshot, change.index) } else { None };
-        let (change, actor, touched) = (change.index, change.actor.clone(), change.touched());
+        let (touched, auto_confirm) = (change.touched(), change.auto_confirm);
+        let (change, actor) = (change.index, change.actor.clone());
         match refusal {
             Some(why) => {
                 let problem =
@@ -44,12 +45,14 @@ pub(crate) async fn problems(app: &App, snapshot: &Snapshot) -> Vec<Diagnostic> 
             None => ClusterProblem::ChangeUnconfirmed {
                 change,
                 actor,
+                auto_confirm,
                 resource_count: touched.len(),
                 left_s: i64::try_from(left.as_secs()).unwrap_or(i64::MAX),
             }
             .into(),
         }
     });
+    let failed: Vec<_> = undone.iter().filter_map(|it| failed_check(it)).collect();
     let undone = undone.into_iter().map(|undone| ClusterProblem::ChangeUndone {
         change: undone.index,
         actor: undone.actor.clone(),
@@ -57,8 +60,25 @@ pub(crate) async fn problems(app: &App, snapshot: &Snapshot) -> Vec<Diagnostic> 
         undone_by: undone.undone_by.clone(),
         overwritten: names(&undone.overwritten),
         left: names(&undone.left),
+        kept: names(&undone.kept),
     });
-    waiting.chain(undone.map(Diagnostic::from)).collect()
+    waiting.chain(undone.chain(failed).map(Diagnostic::from)).collect()
+}
+
+fn failed_check(undone: &UndoneChange) -> Option<ClusterProblem> {
+    let FailedCheck { cause, resource, comparison } = undone.failed_check.as_ref()?;
+    Some(ClusterProblem::ChangeFailedCheck {
+        change: undone.index,
+        actor: undone.actor.clone(),
+        cause: *cause,
+        resource: resource.as_ref().map(ToString::to_string).unwrap_or_default(),
+        request_count: comparison.canary.request_count,
+        error_count: comparison.canary.error_count,
+        average_ms: comparison.canary.average_us / 1_000,
+        earlier_request_count: comparison.stable.request_count,
+        earlier_error_count: comparison.stable.error_count,
+        earlier_average_ms: comparison.stable.average_us / 1_000,
+    })
 }
 
 /// Adds a scoped account's own changes to its status, from which all cluster-wide problems were removed.
@@ -74,6 +94,16 @@ pub(crate) async fn add_own_problems(call: &Call, status: &mut ClusterStatus) {
             .iter()
             .any(|it| it.index == index && scope::owns_change(scope, config, it))
     };
+    let sees_evidence = |index: u64| {
+        let check = cluster
+            .undone
+            .iter()
+            .find(|it| it.index == index)
+            .and_then(|it| it.failed_check.as_ref());
+        check
+            .and_then(|it| it.resource.as_ref())
+            .is_none_or(|it| scope::sees(scope, config, it.kind, &it.name))
+    };
     for diagnostic in problems(&call.app, &snapshot).await {
         let own = match diagnostic.read() {
             Some(ClusterProblem::ChangeUnconfirmed { change, .. }) if is_own(change) => diagnostic,
@@ -83,6 +113,12 @@ pub(crate) async fn add_own_problems(call: &Call, status: &mut ClusterStatus) {
                 ClusterProblem::ChangeNotUndone { change, actor, error }.into()
             }
             Some(ClusterProblem::ChangeUndone { actor, .. }) if actor == call.actor() => diagnostic,
+            // A shared resource may have affected another team's site.
+            Some(ClusterProblem::ChangeFailedCheck { change, actor, .. })
+                if actor == call.actor() && sees_evidence(change) =>
+            {
+                diagnostic
+            }
             _ => continue,
         };
         status.problems.push(own.message.clone());
@@ -112,7 +148,7 @@ fn is_superseded(undone: &UndoneChange, history: &History) -> bool {
 
 /// Returns the reason why a change cannot currently be rolled back, if there is one.
 pub(crate) fn refusal(snapshot: &Snapshot, change: u64) -> Option<Message> {
-    let (origin, body) = (Origin::default(), CommandBody::Undo { change });
+    let (origin, body) = (Origin::default(), snapshot.state.undo_command(change, None));
     let command = Command { origin, at_ms: 0, idempotency: None, note: None, body };
     snapshot.state.check(&command).err().map(|rejection| rejection.full_message())
 }

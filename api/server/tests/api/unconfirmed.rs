@@ -39,7 +39,10 @@ async fn unconfirmed_change_is_reported_and_an_editor_can_confirm_or_roll_it_bac
     let second = node.post(&admin, "/api/v1/apply?confirm_within_ms=60000", second).await;
     second.expect_problem(409, "change_waits");
     let onto = json!({ "pools": [{ "name": "web", "spec": pool(&["10.0.0.1:82"])["spec"] }] });
-    let plan = node.post(&viewer, "/api/v1/plan", onto).await.expect(200).json();
+    // Somebody else's edit would be kept.
+    let plan = node.post(&viewer, "/api/v1/plan", onto.clone()).await.expect(200).json();
+    assert_eq!(plan["warnings"], json!([]));
+    let plan = node.post(&admin, "/api/v1/plan", onto).await.expect(200).json();
     let expected = format!(
         "change {change} is awaiting confirmation; rolling it back also reverts your changes to pool web"
     );

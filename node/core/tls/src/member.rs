@@ -4,6 +4,7 @@
 //! client certificate: each [`MemberTls`] has its own, and each user of it its own table of sessions.
 
 use std::any::Any;
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::{Arc, LazyLock};
 
@@ -112,7 +113,8 @@ pub struct MemberTls {
     template: ClientConfig,
     server_name: Option<ServerName<'static>>,
     follows_host: bool,
-    is_mesh: bool,
+    /// For a mesh service: the sites that call with an identity of their own, each with the server name that says so.
+    mesh_sites: Option<BTreeMap<String, DnsName<'static>>>,
 }
 
 impl MemberTls {
@@ -146,19 +148,19 @@ impl MemberTls {
             template,
             server_name,
             follows_host: settings.server_name_from_host,
-            is_mesh: false,
+            mesh_sites: None,
         })
     }
 
     /// For the sidecars of a mesh service. Sessions are not resumed, so each connection checks for revocation.
-    pub fn for_mesh(mut template: ClientConfig) -> Self {
+    pub fn for_mesh(mut template: ClientConfig, sites: BTreeMap<String, DnsName<'static>>) -> Self {
         template.resumption = Resumption::disabled();
-        Self { template, server_name: None, follows_host: false, is_mesh: true }
+        Self { template, server_name: None, follows_host: false, mesh_sites: Some(sites) }
     }
 
     /// Whether the members are sidecars.
     pub fn is_mesh(&self) -> bool {
-        self.is_mesh
+        self.mesh_sites.is_some()
     }
 
     /// For one user, such as a worker, and one member: it has a table of sessions of its own, so
@@ -167,7 +169,7 @@ impl MemberTls {
         let mut config = self.template.clone();
         config.alpn_protocols = alpn.protocols();
         let name_count = if self.follows_host { NAME_MAX_COUNT } else { 1 };
-        if !self.is_mesh {
+        if !self.is_mesh() {
             config.resumption = Resumption::in_memory_sessions(SESSION_MAX_COUNT * name_count);
         }
         Arc::new(config)
@@ -180,13 +182,18 @@ impl MemberTls {
             template: self.template.clone(),
             server_name: Some(name.to_owned()),
             follows_host: self.follows_host,
-            is_mesh: self.is_mesh,
+            mesh_sites: self.mesh_sites.clone(),
         })
     }
 
-    /// Whether the server name follows the host that the client asked for.
-    pub fn follows_host(&self) -> bool {
-        self.follows_host
+    /// Whether the server name depends on the request: on its host, or on its site.
+    pub fn has_several_names(&self) -> bool {
+        self.follows_host || self.mesh_sites.as_ref().is_some_and(|it| !it.is_empty())
+    }
+
+    /// The server name for a site that has an identity of its own in the mesh.
+    pub fn name_for_site(&self, site: &str) -> Option<DnsName<'static>> {
+        self.mesh_sites.as_ref()?.get(site).cloned()
     }
 
     /// The server name for a client that asked for `authority`, a host with an optional port. None if

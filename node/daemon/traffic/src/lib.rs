@@ -149,7 +149,7 @@ impl Traffic {
                 geoip: Arc::clone(&geoip.databases),
                 socket_directories: config.unix_socket_directories.as_slice().into(),
                 mesh_credentials: Arc::clone(&mesh.ingress),
-                mesh_gate: None,
+                mesh_gates: std::collections::BTreeMap::new(),
             },
             handlers,
             inheritance,

@@ -10,7 +10,7 @@ use ballast_api::base::crypto::random_id;
 use ballast_model::discovery::{DiscoveryStatus, SiteClaim};
 use ballast_model::plan::Warning;
 use ballast_model::resource::Labels;
-use ballast_model::spec::discovery_source::{CONTROLLER, LabelSites};
+use ballast_model::spec::discovery_source::{CONTROLLER, LabelSites, is_edited};
 use ballast_model::spec::site::{ANY_DOMAIN, covers};
 use ballast_model::{
     AnyDraft, Config, Draft, Edit, FieldErrors, Kind, Message, PoolService, PoolSpec, Precondition,
@@ -294,15 +294,7 @@ fn edits(config: &Config, name: &str, settings: &LabelSites, parts: &BTreeSet<Pa
     let sources: Vec<_> = parts.iter().filter_map(Part::source).collect();
     if domains.is_empty() || sources.is_empty() {
         // A site that was created again would lack what someone has added, such as authentication.
-        let is_site_edited = site.is_some_and(|it| {
-            it.spec
-                != managed_site(
-                    &new_site(name),
-                    &it.spec.domains,
-                    &it.spec.virtual_servers,
-                    it.spec.acme.as_ref(),
-                )
-        });
+        let is_site_edited = site.is_some_and(|it| is_edited(name, &it.spec));
         let is_pool_edited = pool.is_some_and(|it| {
             let services =
                 it.spec.services.iter().map(|it| PoolService::new(&it.source, name)).collect();
@@ -327,9 +319,9 @@ fn edits(config: &Config, name: &str, settings: &LabelSites, parts: &BTreeSet<Pa
         }
         return site.map(delete).into_iter().chain(pool.map(delete)).collect();
     }
-    let base = site.map_or_else(|| new_site(name), |it| it.spec.clone());
-    let site_spec =
-        managed_site(&base, &domains, &settings.virtual_servers, settings.acme.as_ref());
+    let mut site_spec = site.map_or_else(|| new_site(name), |it| it.spec.clone());
+    (site_spec.domains, site_spec.virtual_servers, site_spec.acme) =
+        (domains, settings.virtual_servers.clone(), settings.acme.clone());
     let mut pool_spec = pool.map_or_else(new_pool, |it| it.spec.clone());
     pool_spec.services.retain(|it| it.service != name || sources.contains(&&it.source));
     for source in sources {
@@ -346,18 +338,6 @@ fn edits(config: &Config, name: &str, settings: &LabelSites, parts: &BTreeSet<Pa
 fn new_site(pool: &str) -> SiteSpec {
     let mut site = SiteSpec::new(Vec::new(), Vec::new());
     pool.clone_into(&mut site.pool);
-    site
-}
-
-fn managed_site(
-    base: &SiteSpec,
-    domains: &[String],
-    servers: &[String],
-    acme: Option<&ballast_model::SiteAcme>,
-) -> SiteSpec {
-    let mut site = base.clone();
-    (site.domains, site.virtual_servers, site.acme) =
-        (domains.to_vec(), servers.to_vec(), acme.cloned());
     site
 }
 

@@ -1,13 +1,16 @@
 //! Automatic canary releases (ADR 43).
 //!
 //! A rollout is stored in its site. Each traffic node counts what the two pools have served since the rollout last
-//! changed. The leader adds up these counts, and advances the rollout or rolls it back.
+//! changed. The leader adds up these counts, and advances the rollout or rolls it back. Confirmed commits with
+//! `auto_confirm` get the same analysis.
 
 #![forbid(unsafe_code)]
 
 mod analysis;
 mod api;
+mod commits;
 mod controller;
+mod periods;
 mod problems;
 mod windows;
 
@@ -25,7 +28,7 @@ use ballast_model::status::{NodeReport, NodeStatus};
 use ballast_model::{Config, Kind, Resource, SiteSpec, State};
 use ballast_telemetry::prometheus::families;
 use ballast_telemetry::{CounterRegistry, Metrics};
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, join};
 use tokio::sync::watch;
 use utoipa::OpenApi;
 
@@ -70,7 +73,7 @@ impl Feature for Rollouts {
     fn spawn(&self, app: &Arc<App>, tasks: &mut TaskGroup) {
         let app = Arc::clone(app);
         tasks.spawn("rollouts", |stop| async move {
-            stop.run_until_cancelled(controller::run(&app)).await;
+            stop.run_until_cancelled(join(controller::run(&app), commits::run(&app))).await;
         });
     }
 

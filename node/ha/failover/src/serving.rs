@@ -76,6 +76,8 @@ pub(crate) struct Serving {
     may_miss_clients: bool,
     /// The problems of clients whose handshakes do not complete.
     unanswered: Vec<Diagnostic>,
+    /// The warnings about listeners that no client has reached.
+    blocked: Vec<Diagnostic>,
     /// What fails on this node.
     failing: BTreeSet<Need>,
     /// Whether something has recovered since the addresses were last announced for that reason, and when that was.
@@ -246,9 +248,9 @@ impl Inner {
             .problems(&self.snapshot.load().state.config, &self.node_name)
             .collect();
         // The first that is found names the cause most precisely.
-        let of_clients = [&duplicates, &unreachable].into_iter().find(|it| !it.is_empty());
-        let blocked = serving.inbound.warnings(self);
-        [&serving.problems[..], of_clients.unwrap_or(&serving.unanswered), &blocked].concat()
+        let of_clients =
+            [&duplicates, &unreachable, &serving.unanswered].into_iter().find(|it| !it.is_empty());
+        [&serving.problems[..], of_clients.unwrap_or(&serving.blocked)].concat()
     }
 
     /// By group: how much longer this node waits before a failback, because it has failed soon after earlier ones, or because

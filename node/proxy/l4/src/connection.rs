@@ -180,7 +180,8 @@ impl Session {
                     stream.get_ref().1.handshake_kind() == Some(HandshakeKind::Resumed);
                 self.counters.tls_handshake(is_resumed);
                 if let Some(gate) = &self.server.gate {
-                    let caller = gate.caller(stream.get_ref().1.peer_certificates());
+                    let tls = stream.get_ref().1;
+                    let caller = gate.caller(tls.peer_certificates(), tls.server_name());
                     record.caller = caller.inspect(|caller| self.guard.set_caller(caller));
                 }
                 return Ok(Some(Side::secured(stream)));

@@ -178,7 +178,7 @@ impl Session {
         let facts = Rc::make_mut(&mut self.facts);
         facts.identity = profile.client_identity;
         if let Some(gate) = &self.server.gate {
-            if let Some(caller) = gate.caller(shown) {
+            if let Some(caller) = gate.caller(shown, server_name.as_deref()) {
                 self.guard.set_caller(&caller);
                 facts.set_caller(caller);
             }

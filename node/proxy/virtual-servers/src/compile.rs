@@ -56,8 +56,8 @@ pub struct Compiler {
     certificates: CertificateStore,
     challenges: ChallengeStore,
     member_tls: MemberTlsStore,
-    /// In a sidecar, the gate of its inbound virtual server.
-    gate: Option<Arc<Gate>>,
+    /// In a sidecar, the gates of its inbound virtual servers, by uid.
+    gates: BTreeMap<String, Arc<Gate>>,
     ticket_keys: Arc<TicketKeys>,
     unseal: Unseal,
     filter_services: Arc<Services>,
@@ -136,7 +136,7 @@ impl Compiler {
             certificates: CertificateStore::new(Arc::clone(&unseal)),
             challenges: ChallengeStore::default(),
             member_tls: MemberTlsStore::default(),
-            gate: None,
+            gates: BTreeMap::new(),
             ticket_keys: Arc::default(),
             unseal,
             filter_services: Arc::default(),
@@ -163,9 +163,9 @@ impl Compiler {
         self.geoip = geoip;
     }
 
-    /// Sets this process's identity in the mesh and, in a sidecar, its gate. Call it before the first compilation.
-    pub fn set_mesh(&mut self, credentials: Arc<Credentials>, gate: Option<Arc<Gate>>) {
-        (self.member_tls.credentials, self.gate) = (credentials, gate);
+    /// Sets this process's identity in the mesh and, in a sidecar, its gates. Call it before the first compilation.
+    pub fn set_mesh(&mut self, credentials: Arc<Credentials>, gates: BTreeMap<String, Arc<Gate>>) {
+        (self.member_tls.credentials, self.gates) = (credentials, gates);
     }
 
     /// Makes and reads session tickets with those keys, the newest first, from now on.
@@ -490,11 +490,11 @@ impl Compiler {
         let names = spec.packet_settings().server_names.as_ref();
         let proxies =
             spec.http.trusted_proxy_regions.iter().filter_map(|it| self.policies.region(it));
-        let gate = self.gate.clone().filter(|_| server.uid == Gate::VIRTUAL_SERVER);
+        let gate = self.gates.get(&server.uid).cloned();
         let of_gate =
             gate.as_ref().map(|gate| Arc::new(TlsProfiles::of_gate(gate, alpn_protocols(spec))));
         // Inbound ports share their uid, so a chain of services would look like a loop.
-        let service_id = gate.as_ref().and_then(|gate| gate.spiffe_id());
+        let service_id = gate.as_ref().and_then(|gate| Some(gate.spiffe_id()? + &server.uid));
         VirtualServer {
             name: server.name.as_str().into(),
             sites: None,

@@ -67,8 +67,8 @@ pub struct DataPlaneConfig {
     pub socket_directories: ballast_balance::SocketDirectories,
     /// This process's identity in the mesh.
     pub mesh_credentials: Arc<ballast_mesh::Credentials>,
-    /// In a sidecar, what authorizes its callers.
-    pub mesh_gate: Option<Arc<ballast_mesh::Gate>>,
+    /// In a sidecar, the gates of its inbound virtual servers, by uid.
+    pub mesh_gates: BTreeMap<String, Arc<ballast_mesh::Gate>>,
 }
 
 impl DataPlaneConfig {
@@ -87,7 +87,7 @@ impl DataPlaneConfig {
             geoip: Arc::default(),
             socket_directories: Arc::default(),
             mesh_credentials: Arc::default(),
-            mesh_gate: None,
+            mesh_gates: BTreeMap::new(),
         }
     }
 }
@@ -199,7 +199,7 @@ impl DataPlane {
         compiler.set_filter_services(config.filter_services);
         compiler.set_geoip(config.geoip);
         compiler.set_socket_directories(config.socket_directories);
-        compiler.set_mesh(config.mesh_credentials, config.mesh_gate);
+        compiler.set_mesh(config.mesh_credentials, config.mesh_gates);
         let control = Control::new(compiler, handlers, config.any_address, workers, inheritance);
         let (snapshots, snapshot_receiver) = watch::channel(None);
         let (observed, observed_receiver) = watch::channel(Observed::default());

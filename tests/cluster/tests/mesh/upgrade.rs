@@ -18,18 +18,18 @@ use super::lifecycle::{ensure_no_loss, post};
 use super::{LIMIT, Ports, Shop, declaration, status_of, wait_for_close};
 
 /// PostgreSQL as the only workload of db, and a workload of web that calls it.
-struct Database {
-    caller: Sidecar,
-    sidecar: Sidecar,
+pub(super) struct Database {
+    pub(super) caller: Sidecar,
+    pub(super) sidecar: Sidecar,
     _server: Postgres,
-    cluster: Cluster,
+    pub(super) cluster: Cluster,
     _lab: Lab,
     /// The caller's local port.
-    address: SocketAddr,
+    pub(super) address: SocketAddr,
 }
 
 impl Database {
-    async fn start() -> Result<Self> {
+    pub(super) async fn start() -> Result<Self> {
         let lab = Lab::loopback()?;
         let cluster = Cluster::one_node(&lab).await?;
         cluster.use_node(0).await?;
@@ -61,16 +61,16 @@ impl Database {
 }
 
 /// A connection to PostgreSQL.
-struct Session(TcpStream);
+pub(super) struct Session(TcpStream);
 
 impl Session {
-    async fn open(address: SocketAddr) -> Result<Self> {
+    pub(super) async fn open(address: SocketAddr) -> Result<Self> {
         let mut session = Self(TcpStream::connect(address).await?);
         session.exchange(b"", b"\0\x03\0\0user\0bench\0database\0postgres\0\0").await?;
         Ok(session)
     }
 
-    async fn query(&mut self) -> Result<()> {
+    pub(super) async fn query(&mut self) -> Result<()> {
         self.exchange(b"Q", b"SELECT 1\0").await
     }
 
@@ -91,10 +91,10 @@ impl Session {
 }
 
 /// Sends each query on a new connection, until one fails.
-struct Queries(watch::Receiver<u64>, JoinHandle<Result<()>>);
+pub(super) struct Queries(watch::Receiver<u64>, JoinHandle<Result<()>>);
 
 impl Queries {
-    fn start(address: SocketAddr) -> Self {
+    pub(super) fn start(address: SocketAddr) -> Self {
         let (count, counted) = watch::channel(0);
         let task = tokio::spawn(async move {
             while !count.is_closed() {
@@ -107,7 +107,7 @@ impl Queries {
     }
 
     /// Stops after `count` more have succeeded.
-    async fn finish(self, count: u64) -> Result<()> {
+    pub(super) async fn finish(self, count: u64) -> Result<()> {
         let Self(mut counted, task) = self;
         let wanted = *counted.borrow() + count;
         let _failed = counted.wait_for(|it| *it >= wanted).await.map(drop);

@@ -93,16 +93,23 @@ pub(super) fn draw(desk: Desk, is_ready: Signal<bool>, has_passed: RwSignal<bool
     .into_any()
 }
 
-/// Each move, as the group and its target. Without a target, the cluster chooses the standby.
-fn plan(desk: Desk) -> Vec<(String, Option<String>)> {
+/// One move of the test.
+struct Move {
+    group: String,
+    /// Without a target, the cluster chooses the standby.
+    to: Option<String>,
+    is_only_after_fault: bool,
+}
+
+fn plan(desk: Desk) -> Vec<Move> {
     let (mut away, mut back) = (Vec::new(), Vec::new());
     for group in desk.groups.get_untracked() {
         let Ownership::One(owner) = group.ownership else { continue };
-        away.push((group.name.clone(), None));
+        away.push(Move { group: group.name.clone(), to: None, is_only_after_fault: false });
         // A manual failover suspends failback, so a group that was on its standby is left on its preferred node.
-        if group.next.as_ref() != group.spec.nodes.first() || !group.spec.failback.enabled {
-            back.push((group.name, Some(owner)));
-        }
+        let is_only_after_fault =
+            group.next.as_ref() == group.spec.nodes.first() && group.spec.failback.enabled;
+        back.push(Move { group: group.name, to: Some(owner), is_only_after_fault });
     }
     away.extend(back);
     away
@@ -111,15 +118,18 @@ fn plan(desk: Desk) -> Vec<(String, Option<String>)> {
 /// Stops at the first move that fails. Returns whether all succeeded.
 async fn run(
     client: &Client,
-    plan: &[(String, Option<String>)],
+    plan: &[Move],
     report: RwSignal<FailoverReport>,
     saw_nothing: impl Fn() -> bool,
 ) -> Result<bool, ClientError> {
-    let first_return = plan.iter().position(|(_, to)| to.is_some());
-    for (at, (group, to)) in plan.iter().enumerate() {
+    let first_return = plan.iter().position(|it| it.to.is_some());
+    for (at, Move { group, to, is_only_after_fault }) in plan.iter().enumerate() {
         // The groups return early if clients fail.
         for _ in (0..HOLD_S).take_while(|_| Some(at) == first_return && saw_nothing()) {
             TimeoutFuture::new(1_000).await;
+        }
+        if *is_only_after_fault && saw_nothing() {
+            continue;
         }
         let moves = match client.fail_over(group, to.as_deref()).await {
             // The fault may have moved this group back already. The others must still return.

@@ -58,8 +58,12 @@ impl Scheduled {
             Self::Run { schedule } => client.run_backup_schedule(&schedule).await?,
             Self::Download { schedule, file, mut backup } => {
                 if backup.is_none() {
-                    let backups = client.scheduled_backups(&schedule).await?.items;
-                    backup = backups.into_iter().next().map(|it| it.file);
+                    let backups = client.scheduled_backups(&schedule).await?;
+                    backup = backups.items.into_iter().next().map(|it| it.file);
+                    let node = safe(&backups.node);
+                    note(&format!(
+                        "using the latest backup that node {node} finds; other nodes may have newer ones in their own directories"
+                    ));
                 }
                 let none =
                     "the schedule has no backup yet; create one with `ballastctl backup run`";

@@ -3,7 +3,8 @@
 use ballast_model::mesh::{
     DeniedCall, MeshEdge, MeshExplanation, MeshStatus, MeshToken, WorkloadState, WorkloadStatus,
 };
-use ballast_model::{INGRESS, MeshAllowRule, MeshServiceSpec, MeshSpec};
+use ballast_model::spec::mesh_service::is_ingress;
+use ballast_model::{MeshAllowRule, MeshServiceSpec, MeshSpec};
 
 use crate::output::{Field, Table, Tone};
 use crate::text::{safe, utc};
@@ -41,7 +42,10 @@ pub(super) fn status(status: &MeshStatus, colours: bool) -> String {
             _ => Tone::Good,
         };
         services.row(vec![
-            service.name.as_str().into(),
+            match &service.port_of {
+                Some(parent) => format!("{} (port of {parent})", service.name).into(),
+                None => service.name.as_str().into(),
+            },
             service.protocol.as_str().into(),
             Field::toned(format!("{}/{}", service.healthy_count, service.running_count), tone),
             service.authorization.as_str().into(),
@@ -101,7 +105,11 @@ pub(super) fn workloads(workloads: &[WorkloadStatus]) -> Table {
     ]);
     for workload in workloads {
         let or_dash = |text: Option<String>| Field::from(text.unwrap_or("-".to_owned()));
-        let state = workload.state.as_str();
+        let state = &format!(
+            "{}{}",
+            workload.state.as_str(),
+            if workload.standby { ", standby" } else { "" }
+        )[..];
         table.row(vec![
             workload.service.as_str().into(),
             workload.name.as_str().into(),
@@ -181,7 +189,7 @@ pub(super) fn explanation(from: &str, explanation: &MeshExplanation) -> String {
     lines.push(format!("Identity:  {}", explanation.spiffe_id));
     match explanation.local_port {
         Some(port) => lines.push(format!("Port:      {port}, on the caller's loopback address")),
-        None if from == INGRESS => {}
+        None if is_ingress(from) => {}
         None => lines.push(format!("Port:      none; add this service to the calls of {from}")),
     }
     lines.push(format!(

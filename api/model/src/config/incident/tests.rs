@@ -162,10 +162,18 @@ fn an_automatic_rollback_neither_starts_nor_ends_an_action() {
             let mut state = State { config: declared(), ..State::default() };
             state.apply(2, &command(first.clone()));
             let edits = vec![Edit::put(submitted(&state.config, kind, &document), "")];
-            let body = CommandBody::ProvisionalEdit { edits, confirm_within_ms: 60_000 };
+            let body = CommandBody::ProvisionalEdit {
+                edits,
+                confirm_within_ms: 60_000,
+                auto_confirm: false,
+            };
             state.apply(3, &Command::new(Origin::default(), 1, body));
             state.apply(4, &command(second.clone()));
-            let undo = Command::new(Origin::default(), 1, CommandBody::Undo { change: 3 });
+            let undo = Command::new(
+                Origin::default(),
+                1,
+                CommandBody::Undo { change: 3, merged: Vec::new(), failed_check: None },
+            );
             assert!(matches!(state.apply(5, &undo), Outcome::Applied { .. }));
             assert_eq!(state.config.resource(kind, &resource.name).unwrap().description(), "");
             assert_eq!(state.config.actions_in_effect(5).len(), count, "{kind:?}");

@@ -32,6 +32,8 @@ struct Edits {
 struct ProvisionalEdits {
     edits: Vec<Edit>,
     confirm_within_ms: u64,
+    #[serde(default)]
+    auto_confirm: bool,
 }
 
 impl<'de> Visitor<'de> for Body {
@@ -51,9 +53,9 @@ impl<'de> Visitor<'de> for Body {
         match value.as_str() {
             "edit" => Edits::deserialize(rest).map(|Edits { edits }| CommandBody::Edit { edits }),
             "provisional_edit" => {
-                let ProvisionalEdits { edits, confirm_within_ms } =
+                let ProvisionalEdits { edits, confirm_within_ms, auto_confirm } =
                     ProvisionalEdits::deserialize(rest)?;
-                Ok(CommandBody::ProvisionalEdit { edits, confirm_within_ms })
+                Ok(CommandBody::ProvisionalEdit { edits, confirm_within_ms, auto_confirm })
             }
             _ => deserialize_derived(Replay { key, value: Some(value), fields }),
         }
@@ -105,7 +107,7 @@ mod tests {
         let edits = vec![Edit::delete(Kind::Pool, "web")];
         let bodies = [
             CommandBody::Edit { edits: edits.clone() },
-            CommandBody::ProvisionalEdit { edits, confirm_within_ms: 7 },
+            CommandBody::ProvisionalEdit { edits, confirm_within_ms: 7, auto_confirm: true },
             CommandBody::BeginKeyChange,
             CommandBody::AnnounceFormat { node_id: 3, format: 2 },
         ];

@@ -4,7 +4,8 @@ use serde_json::Value;
 
 use super::rules;
 use crate::base::kind::Kind;
-use crate::base::log_format::{self, OPERATIONS, PROTOCOL_SETTINGS};
+use crate::base::log_format::{self, MESH_UPKEEP, OPERATIONS, PROTOCOL_SETTINGS};
+use crate::spec::mesh_service::SITE_CALLER;
 
 /// The kinds and the wider bounds that were added after the first release. See also
 /// [`added_fields`](super::added_fields).
@@ -52,6 +53,16 @@ const SETTINGS: &[Added] = &[
         kind: Kind::VirtualServer,
         pointer: "/spec/pool",
         is_used: |pool| pool == "",
+    },
+    Added {
+        since: MESH_UPKEEP,
+        kind: Kind::MeshService,
+        pointer: "/spec/allow",
+        is_used: |rules| {
+            let lists =
+                rules.as_array().into_iter().flatten().filter_map(|it| it["from"].as_array());
+            lists.flatten().filter_map(Value::as_str).any(|it| it.starts_with(SITE_CALLER))
+        },
     },
 ];
 

@@ -3,6 +3,7 @@
 //! Invariant: a sidecar receives nothing about services that it does not call, and no secret but its own monitors'.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -25,6 +26,33 @@ pub struct SidecarConfig {
     pub pools: Vec<ApplicationPool>,
     /// The services that it calls, with their pools and policies; and the monitors of its own pools.
     pub resources: Config,
+    /// The services that are further ports of this one, by name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub ports: BTreeMap<String, PortConfig>,
+    /// The mesh's CAs. None if the CA has never been rotated.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cas: Option<MeshCas>,
+}
+
+/// A service that is a further port of a sidecar's own.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct PortConfig {
+    /// The service.
+    pub service: MeshServiceSpec,
+    /// Its pools, in order.
+    pub pools: Vec<ApplicationPool>,
+}
+
+/// The CAs of a mesh, by their SHA-256 fingerprints.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MeshCas {
+    /// The mesh's `ca_generation`.
+    pub generation: u32,
+    /// The one that issues certificates.
+    pub issuing: String,
+    /// Those whose certificates are accepted.
+    pub trusted: Vec<String>,
 }
 
 /// How a sidecar in a pool reaches and checks its application.
@@ -41,22 +69,56 @@ pub struct ApplicationPool {
     pub idle_connection_timeout_ms: u64,
 }
 
+/// A pool that a workload has registered for.
+#[derive(Clone, Copy, Debug)]
+pub struct Membership<'a> {
+    /// The workload's own service, or a port of it.
+    pub service: &'a String,
+    /// The pool.
+    pub pool: &'a String,
+    /// The mTLS port for that pool.
+    pub address: Option<SocketAddr>,
+}
+
+impl Workload {
+    /// The pools that it has registered for: that of its service, and one for each further port.
+    pub fn memberships<'a>(&'a self, config: &'a Config) -> impl Iterator<Item = Membership<'a>> {
+        let (service, address) = (&self.service, self.registration.address);
+        let own =
+            self.registration.pool.iter().map(move |pool| Membership { service, pool, address });
+        let ports = self.registration.ports.iter().filter(|it| config.is_port_of(it.0, service));
+        own.chain(ports.map(move |(service, served)| Membership {
+            service,
+            pool: &served.pool,
+            address: address.map(|it| SocketAddr::new(it.ip(), served.port)),
+        }))
+    }
+}
+
 impl State {
     /// The configuration in which the pools of mesh services have their workloads as members. It is never stored.
     pub fn config_with_workloads(&self) -> Config {
-        let mut by_pool = BTreeMap::<_, Vec<&Workload>>::new();
+        let mut by_pool = BTreeMap::<_, Vec<_>>::new();
         for workload in self.mesh.workloads.values() {
-            if let Some(pool) = &workload.registration.pool {
-                by_pool.entry((&workload.service, pool)).or_default().push(workload);
+            for Membership { service, pool, address } in workload.memberships(&self.config) {
+                by_pool
+                    .entry((service, pool))
+                    .or_default()
+                    .extend(address.map(|it| (&**workload, it)));
             }
         }
         let mut config = self.config.clone();
         for service in self.config.mesh_services.iter() {
             for pool in service.spec.pools.iter().filter_map(|name| self.config.pools.get(name)) {
+                let members =
+                    members(by_pool.remove(&(&service.name, &pool.name)).unwrap_or_default());
+                let has_standby = members.iter().any(|it| it.priority > 0);
                 let spec = PoolSpec {
-                    members: members(
-                        by_pool.remove(&(&service.name, &pool.name)).unwrap_or_default(),
-                    ),
+                    members,
+                    priority_min_members: pool
+                        .spec
+                        .priority_min_members
+                        .or(has_standby.then_some(1)),
                     // Each sidecar checks its own application, so callers only watch their own requests.
                     monitors: Vec::new(),
                     outlier_ejection: Some(pool.spec.outlier_ejection.clone().unwrap_or_default()),
@@ -76,17 +138,14 @@ impl SidecarConfig {
         let service =
             MeshServiceSpec { kubernetes: None, ..declared.mesh_services.get(name)?.spec.clone() };
         let mut resources = Config::default();
-        let mut pools = Vec::new();
-        for pool in service.pools.iter().filter_map(|name| declared.pools.get(name)) {
-            let PoolSpec { protocol, monitors, idle_connection_timeout_ms, .. } = pool.spec.clone();
-            copy(&mut resources.monitors, &declared.monitors, &monitors);
-            pools.push(ApplicationPool {
-                name: pool.name.clone(),
-                protocol,
-                monitors,
-                idle_connection_timeout_ms,
-            });
-        }
+        let pools = application_pools(&service, declared, &mut resources);
+        let ports =
+            declared.mesh_services.iter().filter(|it| it.spec.port_of.as_deref() == Some(name));
+        let ports = ports.map(|port| {
+            let pools = application_pools(&port.spec, declared, &mut resources);
+            (port.name.clone(), PortConfig { service: port.spec.clone(), pools })
+        });
+        let ports = ports.collect();
         for callee in
             service.calls.iter().filter_map(|call| declared.mesh_services.get(&call.service))
         {
@@ -96,34 +155,51 @@ impl SidecarConfig {
                 protocol: callee.spec.protocol,
                 pools: callee.spec.pools.clone(),
                 policies: if is_admitted { callee.spec.policies.clone() } else { Vec::new() },
+                port_of: callee.spec.port_of.clone(),
                 ..MeshServiceSpec::default()
             };
             copy(&mut resources.pools, &resolved.pools, &spec.pools);
             copy(&mut resources.policies, &declared.policies, &spec.policies);
             resources.mesh_services = resources.mesh_services.with(bare(callee, spec));
         }
-        Some(Self { service, pools, resources })
+        Some(Self { service, pools, resources, ports, cas: None })
     }
 }
 
+/// The pools of `service`. Adds their monitors to `resources`.
+fn application_pools(
+    service: &MeshServiceSpec,
+    declared: &Config,
+    resources: &mut Config,
+) -> Vec<ApplicationPool> {
+    let pools = service.pools.iter().filter_map(|name| declared.pools.get(name)).map(|pool| {
+        let PoolSpec { protocol, monitors, idle_connection_timeout_ms, .. } = pool.spec.clone();
+        copy(&mut resources.monitors, &declared.monitors, &monitors);
+        ApplicationPool { name: pool.name.clone(), protocol, monitors, idle_connection_timeout_ms }
+    });
+    pools.collect()
+}
+
 /// A workload that is cut off stays as a member that is forced offline, which closes the connections to it.
-fn members(mut workloads: Vec<&Workload>) -> Vec<MemberSpec> {
-    workloads.retain(|it| it.state() == WorkloadState::Healthy || it.is_cut_off());
+fn members(mut workloads: Vec<(&Workload, SocketAddr)>) -> Vec<MemberSpec> {
+    workloads.retain(|(it, _)| it.state() == WorkloadState::Healthy || it.is_cut_off());
     // An address belongs to the workload that became healthy there last.
-    workloads.sort_by_key(|it| (it.is_cut_off(), u64::MAX - it.since_ms));
+    workloads.sort_by_key(|(it, _)| (it.is_cut_off(), u64::MAX - it.since_ms));
     let mut addresses = BTreeSet::new();
-    let members = workloads.into_iter().filter_map(|workload| {
-        let address = workload.registration.address.filter(|it| addresses.insert(*it))?;
+    workloads.retain(|(_, address)| addresses.insert(*address));
+    let has_standby = workloads.iter().any(|(it, _)| it.registration.standby);
+    let members = workloads.into_iter().map(|(workload, address)| {
         let admin_state = match workload.drained {
             _ if workload.is_cut_off() => AdminState::ForcedOffline,
             true => AdminState::Disabled,
             false => AdminState::Enabled,
         };
-        Some(MemberSpec {
+        MemberSpec {
             name: Some(workload.name.clone()),
             admin_state,
+            priority: u32::from(has_standby && !workload.registration.standby),
             ..MemberSpec::new(address)
-        })
+        }
     });
     let mut members: Vec<_> = members.take(crate::base::limits::POOL_MEMBER_MAX_COUNT).collect();
     members.sort_by(|a, b| a.name.cmp(&b.name));

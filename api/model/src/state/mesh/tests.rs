@@ -47,6 +47,7 @@ fn shop() -> State {
 
 fn add_token(state: &mut State, single_use: bool) -> Credential {
     let token = EnrollmentToken {
+        ca_fingerprint: None,
         service: "orders".to_owned(),
         secret_hash: String::new(),
         expires_at_ms: 100,

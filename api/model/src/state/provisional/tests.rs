@@ -44,7 +44,7 @@ fn refused(state: &mut State, index: u64, body: CommandBody) -> Rejection {
 }
 
 fn provisional(edits: Vec<Edit>) -> CommandBody {
-    CommandBody::ProvisionalEdit { edits, confirm_within_ms: 1_000 }
+    CommandBody::ProvisionalEdit { edits, confirm_within_ms: 1_000, auto_confirm: false }
 }
 
 fn edit(edits: Vec<Edit>) -> CommandBody {
@@ -71,7 +71,7 @@ fn undo_restores_the_previous_state_and_confirm_keeps_the_change() {
     // Round-trip through JSON, as if loaded from disk.
     let text = serde_json::to_string(&undone).unwrap();
     let mut undone: State = serde_json::from_str(&text).unwrap();
-    done(&mut undone, 3, CommandBody::Undo { change: 2 });
+    done(&mut undone, 3, CommandBody::Undo { change: 2, merged: Vec::new(), failed_check: None });
     for kind in [Kind::Pool, Kind::VirtualServer] {
         let declared = |state: &State| -> Vec<_> {
             let all = state.config.resources(kind).into_iter();
@@ -87,7 +87,11 @@ fn undo_restores_the_previous_state_and_confirm_keeps_the_change() {
     let mut confirmed = before;
     done(&mut confirmed, 2, provisional(edits));
     done(&mut confirmed, 3, CommandBody::Confirm { change: 2 });
-    let late = refused(&mut confirmed, 4, CommandBody::Undo { change: 2 });
+    let late = refused(
+        &mut confirmed,
+        4,
+        CommandBody::Undo { change: 2, merged: Vec::new(), failed_check: None },
+    );
     assert_eq!(late, Rejection::NotWaiting { change: 2, undone_index: None });
     assert_eq!(ports(&confirmed, "web"), [81]);
 }
@@ -97,7 +101,7 @@ fn undo_reports_overwritten_changes_and_keeps_resources_in_use() {
     let mut state = state(vec![pool("web", &[80])]);
     done(&mut state, 2, provisional(vec![pool("web", &[81]), pool("new", &[82])]));
     done(&mut state, 3, edit(vec![pool("web", &[83]), server("shop", 1, "new")]));
-    done(&mut state, 4, CommandBody::Undo { change: 2 });
+    done(&mut state, 4, CommandBody::Undo { change: 2, merged: Vec::new(), failed_check: None });
     assert_eq!((ports(&state, "web"), ports(&state, "new")), (vec![80], vec![82]));
     let undone = &state.cluster.undone[0];
     let named = |list: &[ResourceRef]| list.iter().map(ToString::to_string).collect::<Vec<_>>();
@@ -116,7 +120,7 @@ fn undo_keeps_later_drains_and_restores_earlier_ones() {
         state.cluster.provisional[0].changed_since.is_empty(),
         "a drain changes no declaration"
     );
-    done(&mut state, 5, CommandBody::Undo { change: 3 });
+    done(&mut state, 5, CommandBody::Undo { change: 3, merged: Vec::new(), failed_check: None });
     let members = &state.config.pools.get("web").unwrap().spec.members;
     let states: Vec<_> = members.iter().map(|it| (it.port, it.admin_state)).collect();
     assert_eq!(states, [(80, AdminState::Draining), (81, AdminState::Draining)]);
@@ -141,11 +145,15 @@ fn undo_that_would_break_the_configuration_changes_nothing_and_can_be_repeated()
     let mut state = state(vec![pool("a", &[1]), pool("b", &[1]), server("shop", 1, "a")]);
     done(&mut state, 2, provisional(vec![server("shop", 1, "b"), pool("b", &[2])]));
     done(&mut state, 3, edit(vec![Edit::delete(Kind::Pool, "a")]));
-    let broken = refused(&mut state, 4, CommandBody::Undo { change: 2 });
+    let broken = refused(
+        &mut state,
+        4,
+        CommandBody::Undo { change: 2, merged: Vec::new(), failed_check: None },
+    );
     assert!(matches!(broken, Rejection::Invalid { .. }), "{broken:?}");
     assert_eq!((ports(&state, "b"), state.cluster.provisional.len()), (vec![2], 1));
     done(&mut state, 5, edit(vec![pool("a", &[1])]));
-    done(&mut state, 6, CommandBody::Undo { change: 2 });
+    done(&mut state, 6, CommandBody::Undo { change: 2, merged: Vec::new(), failed_check: None });
     assert_eq!(ports(&state, "b"), [1]);
 }
 
@@ -198,7 +206,7 @@ proptest! {
             let waiting = state.cluster.provisional.first().map(|waiting| waiting.index);
             let body = match (step, waiting) {
                 (0, Some(change)) => CommandBody::Confirm { change },
-                (1, Some(change)) => CommandBody::Undo { change },
+                (1, Some(change)) => CommandBody::Undo { change, merged: Vec::new(), failed_check: None },
                 (2, _) => edit(edits),
                 _ => provisional(edits),
             };
@@ -210,4 +218,28 @@ proptest! {
             prop_assert_eq!(once.len(), touched.len());
         }
     }
+}
+
+#[test]
+fn undo_keeps_other_peoples_later_edits() {
+    let mut state = state(vec![pool("web", &[80]), pool("gone", &[80])]);
+    let edits =
+        vec![pool("web", &[81]), pool("gone", &[81]), pool("new", &[82]), pool("used", &[82])];
+    done(&mut state, 2, provisional(edits));
+    done(&mut state, 3, edit(vec![pool("web", &[81, 83])]));
+    let later =
+        vec![pool("web", &[81, 83, 84]), Edit::delete(Kind::Pool, "gone"), pool("new", &[85])];
+    let origin = Origin { actor: "grace".to_owned(), ..Origin::default() };
+    assert!(matches!(
+        state.apply(4, &Command::new(origin, 4, edit(later))),
+        Outcome::Applied { .. }
+    ));
+    let undo = state.undo_command(2, None);
+    done(&mut state, 5, undo);
+    let mut web = ports(&state, "web");
+    web.sort_unstable();
+    assert_eq!((web, ports(&state, "new")), (vec![80, 84], vec![85]));
+    assert!(["gone", "used"].iter().all(|it| state.config.pools.get(it).is_none()));
+    let undone = &state.cluster.undone[0];
+    assert_eq!((undone.kept.len(), undone.overwritten.len()), (3, 1));
 }

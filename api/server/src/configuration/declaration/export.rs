@@ -40,10 +40,7 @@ pub(crate) async fn export(call: &Call) -> Answer {
     let document = heavy(resource_count * RESOURCE_BYTES, move || {
         let owned = scope::owned_config(&scope, &snapshot.state.config);
         match scope.is_unlimited() && wanted.labels.is_empty() {
-            true => document(
-                &owned.filtered(|_, labels| !labels.contains_key(controlled::LABEL)),
-                &wanted,
-            ),
+            true => document(&controlled::exported(&owned), &wanted),
             false => document(&owned, &wanted),
         }
     });

@@ -43,6 +43,7 @@ pub(crate) fn routes() -> Vec<Route> {
              change; members keep their administrative states",
         )
         .with_parameters(&[
+            "auto_confirm",
             "confirm_within_ms",
             "dry_run",
             "if_index",

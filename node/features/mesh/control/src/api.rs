@@ -1,5 +1,6 @@
 //! The API of the service mesh: its status, enrollment tokens, workloads, and explanations of calls.
 
+pub(crate) mod ca;
 mod problems;
 mod status;
 mod workloads;
@@ -13,15 +14,16 @@ use ballast_api::context::app::App;
 use ballast_api::context::call::Call;
 use ballast_api::context::route::{Access, Route};
 use ballast_clock::now_ms;
-use ballast_mesh::{Authority, Token, rules};
+use ballast_mesh::{Authorities, Token, rules};
 use ballast_model::api::Page;
 use ballast_model::mesh::{
     EnrollmentToken, MeshChange, MeshExplainRequest, MeshExplanation, MeshToken, MeshTokenRequest,
     Workload, WorkloadState, spiffe_id,
 };
+use ballast_model::spec::mesh_service::is_ingress;
 use ballast_model::{
-    CommandBody, Config, FieldErrors, Kind, MeshAuthorization, MeshProtocol, MeshServiceSpec,
-    Message, Resource, Role, Snapshot, message,
+    CommandBody, Config, FieldErrors, INGRESS, Kind, MeshAuthorization, MeshProtocol,
+    MeshServiceSpec, Message, Resource, Role, Snapshot, message,
 };
 
 pub(crate) use problems::problems;
@@ -75,27 +77,29 @@ pub(crate) fn routes() -> Vec<Route> {
         .with_parameters(NOTE)
         .answers_with("204", "The workload is revoked", None),
     ];
-    routes.into_iter().map(Route::for_limited).collect()
+    routes.into_iter().map(Route::for_limited).chain(ca::routes()).collect()
 }
 
-/// Refuses to delete a service whose sidecars are running. That would revoke them, which no rollback can undo.
+/// Refuses to delete a service whose sidecars are running, which would revoke them for good, or to make it a port.
 pub(crate) fn check_deletions(before: &ballast_model::State, after: &Config) -> Answer<()> {
     let mut running = before.mesh.workloads.values().filter(|it| it.state().is_running());
-    let Some(workload) = running.find(|it| after.mesh_services.get(&it.service).is_none()) else {
-        return Ok(());
-    };
+    let is_gone =
+        |name: &str| after.mesh_services.get(name).is_none_or(|it| it.spec.port_of.is_some());
+    let Some(workload) = running.find(|it| is_gone(&it.service)) else { return Ok(()) };
     let detail = message!(
         "mesh.service_has_workloads",
-        "{service} cannot be deleted while its workload {workload} is running; stop or revoke its workloads first",
+        "{service} cannot be deleted or become a port while its workload {workload} is running; stop or revoke its workloads first",
         service = Message::resource(Kind::MeshService, &workload.service),
         workload = workload.name
     );
     Err(Failure::new(409, "not_able", "The service has workloads", detail))
 }
 
-fn authority(app: &App, config: &Config) -> Answer<Option<Authority>> {
-    Authority::of(config.mesh().map(|mesh| &mesh.spec), |sealed| app.store.keys().open(sealed).ok())
-        .map_err(Failure::internal)
+fn authorities(app: &App, config: &Config) -> Answer<Option<Authorities>> {
+    let of_mesh = config
+        .mesh()
+        .map(|it| Authorities::of(&it.spec, |sealed| app.store.keys().open(sealed).ok()));
+    of_mesh.transpose().map_err(Failure::internal)
 }
 
 /// The service in the path. `snapshot` has only what the caller sees.
@@ -187,11 +191,22 @@ async fn create_token(call: &Call) -> Answer {
     if !errors.is_empty() {
         return Err(Failure::invalid(errors));
     }
-    let service = service(call, &*call.fresh_snapshot().await?)?.name.clone();
-    let authority = authority(&call.app, &call.app.snapshot().state.config)?;
-    let secret = Token::generate(authority.map(|it| it.fingerprint()).unwrap_or_default());
+    let snapshot = call.fresh_snapshot().await?;
+    let service = service(call, &snapshot)?;
+    if let Some(parent) = &service.spec.port_of {
+        let detail = message!(
+            "mesh.token_for_port",
+            "{name} is a port of {parent}; use a token of {parent}, and start its sidecars with --port {name}=PORT",
+            name = service.name,
+            parent
+        );
+        return Err(Failure::new(409, "not_able", "The service is a port", detail));
+    }
+    let authorities = ca::Current::of(&call.app, call.app.snapshot())?.authorities;
+    let secret = Token::generate(authorities.newest().fingerprint());
     let token = EnrollmentToken {
-        service,
+        service: service.name.clone(),
+        ca_fingerprint: authorities.published().map(|_| secret.ca_fingerprint.clone()),
         secret_hash: secret.secret_hash(),
         expires_at_ms: now_ms() + valid_s * 1_000,
         single_use,
@@ -221,11 +236,13 @@ fn explain(call: &Call) -> Answer {
     let rule_index = rules::find(&spec.allow, &from, request);
     let calls =
         snapshot.state.config.mesh_services.get(&from).into_iter().flat_map(|it| &it.spec.calls);
-    let workloads =
-        snapshot.state.mesh.workloads.values().filter(|it| it.service == *name && takes_calls(it));
-    let mut workloads: Vec<_> = workloads
-        .filter_map(|it| Some(format!("{}/{}", it.registration.pool.as_ref()?, it.name)))
-        .collect();
+    let mut workloads = Vec::new();
+    for workload in snapshot.state.mesh.workloads.values().filter(|it| takes_calls(it)) {
+        let own = workload.memberships(&snapshot.state.config).filter(|it| it.service == name);
+        let note = if workload.registration.standby { " (standby)" } else { "" };
+        workloads.extend(own.map(|it| format!("{}/{}{note}", it.pool, workload.name)));
+    }
+    let is_unnamed_site = is_ingress(&from) && !spec.mentions(&from);
     workloads.sort();
     let trust_domain =
         call.app.snapshot().state.config.mesh().map(|it| it.spec.trust_domain.clone());
@@ -236,7 +253,10 @@ fn explain(call: &Call) -> Answer {
         ambiguous_path: request.is_some_and(|(_, target)| {
             ballast_policy::normalize::is_ambiguous(rules::path_of(target))
         }),
-        spiffe_id: spiffe_id(&trust_domain.unwrap_or_default(), &from),
+        spiffe_id: spiffe_id(
+            &trust_domain.unwrap_or_default(),
+            if is_unnamed_site { INGRESS } else { &from },
+        ),
         local_port: calls.filter(|it| it.service == *name).map(|it| it.port).next(),
         workloads,
     };

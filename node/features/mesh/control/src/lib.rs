@@ -16,10 +16,10 @@ use ballast_api::context::feature::Problems;
 use ballast_api::context::route::Route;
 use ballast_api::{Feature, TaskGroup};
 use ballast_clock::now_s;
-use ballast_mesh::{Authority, protocol};
+use ballast_mesh::{Authorities, Authority, protocol};
 use ballast_model::api::Page;
 use ballast_model::mesh::{
-    MeshExplainRequest, MeshExplanation, MeshStatus, MeshToken, MeshTokenRequest,
+    MeshCaRequest, MeshExplainRequest, MeshExplanation, MeshStatus, MeshToken, MeshTokenRequest,
 };
 use ballast_model::status::{NodeReport, NodeStatus};
 use ballast_model::{AnyDraft, Config, FieldErrors, Kind, State};
@@ -27,7 +27,7 @@ use ballast_telemetry::Metrics;
 use futures_util::future::BoxFuture;
 use utoipa::OpenApi;
 
-use crate::runtime::{listener, reaper, registrar};
+use crate::runtime::{listener, reaper, registrar, rotation};
 
 pub use runtime::{Mesh, TrafficNode};
 
@@ -50,7 +50,7 @@ impl Feature for ServiceMesh {
 
     fn schemas(&self) -> utoipa::openapi::OpenApi {
         #[derive(OpenApi)]
-        #[openapi(components(schemas(MeshExplainRequest, MeshExplanation, MeshStatus, MeshToken, MeshTokenRequest, Page<MeshToken>)))]
+        #[openapi(components(schemas(MeshCaRequest, MeshExplainRequest, MeshExplanation, MeshStatus, MeshToken, MeshTokenRequest, Page<MeshToken>)))]
         struct Schemas;
         Schemas::openapi()
     }
@@ -73,6 +73,10 @@ impl Feature for ServiceMesh {
             });
         }
         tasks.spawn("workload cleanup", |stop| reaper::run(store(), self.node.clone(), stop));
+        let app = Arc::clone(app);
+        tasks.spawn("mesh CA rotation", |stop| async move {
+            stop.run_until_cancelled(rotation::run(&app)).await;
+        });
     }
 
     /// Generates the CA of a new mesh.
@@ -90,8 +94,8 @@ impl Feature for ServiceMesh {
             {
                 let authority =
                     Authority::generate(&draft.spec.trust_domain, now_s().unsigned_abs());
-                draft.spec.ca_sealed =
-                    Some(app.store.keys().seal(&authority.map_err(Failure::internal)?));
+                Authorities::new(authority.map_err(Failure::internal)?)
+                    .store(&mut draft.spec, |secret| app.store.keys().seal(secret));
             }
             Ok(())
         })

@@ -15,6 +15,7 @@ pub(crate) mod listener;
 pub(crate) mod metrics;
 pub(crate) mod reaper;
 pub(crate) mod registrar;
+pub(crate) mod rotation;
 mod session;
 
 use std::collections::BTreeMap;
@@ -23,7 +24,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use ballast_clock::{now_ms, since_epoch};
 use ballast_mesh::protocol::{NodeReport, SidecarStatus};
-use ballast_mesh::{Authority, Credentials, TrafficWindow};
+use ballast_mesh::{Authorities, Credentials, TrafficWindow};
 use ballast_model::mesh::MeshChange;
 use ballast_model::{Command, CommandBody, Config, Origin, Outcome, Snapshot};
 use ballast_raft_store::{ClusterKey, ProposeError, Store};
@@ -47,8 +48,10 @@ pub struct Mesh {
     keys: ClusterKey,
     /// The identity of this node's virtual servers.
     pub ingress: Arc<Credentials>,
-    /// The identity that this node shows to sidecars.
-    control_plane: Arc<Credentials>,
+    /// The identity that this node shows to sidecars, from the oldest CA and from the newest.
+    control_plane: [Arc<Credentials>; 2],
+    /// The revision of the mesh that these certificates are for.
+    certified: Mutex<u64>,
     observed: Mutex<Observed>,
     /// Wakes the registrar.
     status_changed: Notify,
@@ -79,7 +82,8 @@ impl Mesh {
         Self {
             keys,
             ingress: Arc::default(),
-            control_plane: Arc::default(),
+            control_plane: Default::default(),
+            certified: Mutex::default(),
             observed: Mutex::default(),
             status_changed: Notify::new(),
         }
@@ -105,6 +109,7 @@ impl Mesh {
         NodeReport {
             listening: observed.listening.clone(),
             error: observed.error.clone(),
+            ca_generation: self.ingress.ca_generation(),
             sidecars: sidecars
                 .map(|(id, it)| (id.clone(), it.status.clone(), it.certificate_expires_s))
                 .collect(),
@@ -116,22 +121,32 @@ impl Mesh {
         }
     }
 
-    fn authority(&self, config: &Config) -> Result<Authority, String> {
-        let authority = Authority::of(config.mesh().map(|mesh| &mesh.spec), |sealed| {
-            self.keys.open(sealed).ok()
-        });
-        authority
-            .map_err(|error| error.to_string())?
-            .ok_or_else(|| "the cluster has no mesh".to_owned())
+    fn authorities(&self, config: &Config) -> Result<Authorities, String> {
+        let mesh = config.mesh().ok_or("the cluster has no mesh")?;
+        Authorities::of(&mesh.spec, |sealed| self.keys.open(sealed).ok())
+            .map_err(|error| error.to_string())
     }
 
-    /// Issues this node's own certificates, if they are due.
+    /// Applies the mesh's CAs, and issues this node's own certificates if they are due.
     fn certify(&self, config: &Config) -> Result<(), String> {
-        let authority = self.authority(config)?;
-        let ingress = authority.certify_ingress(&self.ingress, since_epoch().as_secs());
-        ingress
-            .and(authority.certify_control_plane(&self.control_plane, since_epoch().as_secs()))
-            .map_err(|error| error.to_string())
+        let revision = config.mesh().map_or(0, |it| it.revision);
+        // Two tasks get here, and the slower one must not undo a step of a rotation.
+        let mut certified = self.certified.lock().unwrap_or_else(PoisonError::into_inner);
+        if revision < *certified {
+            return Ok(());
+        }
+        *certified = revision;
+        let (authorities, now_s) = (self.authorities(config)?, since_epoch().as_secs());
+        let [oldest, newest] = &self.control_plane;
+        for credentials in [&self.ingress, oldest] {
+            credentials.set_cas(authorities.published());
+        }
+        let results = [
+            authorities.newest().certify_control_plane(newest, now_s),
+            authorities.oldest().certify_control_plane(oldest, now_s),
+            authorities.issuing().certify_ingress(&self.ingress, now_s),
+        ];
+        results.into_iter().collect::<Result<(), _>>().map_err(|error| error.to_string())
     }
 
     fn observed(&self) -> MutexGuard<'_, Observed> {
@@ -139,7 +154,7 @@ impl Mesh {
     }
 }
 
-async fn propose(store: &Store, change: MeshChange) -> Result<Outcome, ProposeError> {
+pub(crate) async fn propose(store: &Store, change: MeshChange) -> Result<Outcome, ProposeError> {
     let origin = Origin { actor: format!("node/{}", store.node_name()), ..Origin::default() };
     store.propose(Command::new(origin, now_ms(), CommandBody::ChangeMesh { change })).await
 }

@@ -1,11 +1,11 @@
-//! The mesh's CA, which issues X.509-SVIDs.
+//! A CA of the mesh, which issues X.509-SVIDs.
 //!
 //! Invariant: nothing but the public key is taken from a signing request.
 
 use std::time::Duration;
 
+use ballast_model::INGRESS;
 use ballast_model::mesh::spiffe_id;
-use ballast_model::{INGRESS, MeshSpec, Sealed};
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateSigningRequestParams, DistinguishedName,
     DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose, PublicKeyData,
@@ -35,66 +35,60 @@ pub enum CertificateError {
     Unreadable(&'static str),
 }
 
-/// The CA of a mesh.
+/// A CA of a mesh.
 pub struct Authority {
     trust_domain: String,
-    certificate_pem: String,
+    pem: CaPem,
     issuer: Issuer<'static, KeyPair>,
 }
 
-/// What `ca_sealed` holds.
-#[derive(Serialize, Deserialize)]
-struct Stored {
-    certificate_pem: String,
-    key_pem: String,
+/// A CA as it is stored.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct CaPem {
+    pub(crate) certificate_pem: String,
+    pub(crate) key_pem: String,
 }
 
 impl Authority {
-    /// Generates a CA, in the form that is to be encrypted and stored.
+    /// Generates a CA.
     ///
     /// # Errors
     /// Generating or signing failed.
-    pub fn generate(trust_domain: &str, now_s: u64) -> Result<Vec<u8>, CertificateError> {
+    pub fn generate(trust_domain: &str, now_s: u64) -> Result<Self, CertificateError> {
         let key = KeyPair::generate()?;
         let mut params =
             params("Ballast mesh CA", &format!("spiffe://{trust_domain}"), now_s, CA_LIFETIME_S)?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        let stored = Stored {
-            certificate_pem: params.self_signed(&key)?.pem(),
-            key_pem: key.serialize_pem(),
-        };
-        serde_json::to_vec(&stored).map_err(|_| CertificateError::Unreadable("the new CA"))
+        let certificate_pem = params.self_signed(&key)?.pem();
+        Self::open(trust_domain, CaPem { certificate_pem, key_pem: key.serialize_pem() })
     }
 
-    /// The CA of the mesh in `config`, if there is a mesh.
-    ///
-    /// # Errors
-    /// It cannot be decrypted or read.
-    pub fn of(
-        mesh: Option<&MeshSpec>,
-        unseal: impl Fn(&Sealed) -> Option<Vec<u8>>,
-    ) -> Result<Option<Self>, CertificateError> {
-        let Some(mesh) = mesh else { return Ok(None) };
-        let stored = mesh.ca_sealed.as_ref().and_then(unseal);
-        Self::open(&mesh.trust_domain, &stored.unwrap_or_default()).map(Some)
+    pub(crate) fn open(trust_domain: &str, pem: CaPem) -> Result<Self, CertificateError> {
+        let issuer =
+            Issuer::from_ca_cert_pem(&pem.certificate_pem, KeyPair::from_pem(&pem.key_pem)?)?;
+        Ok(Self { trust_domain: trust_domain.to_owned(), pem, issuer })
     }
 
-    pub(crate) fn open(trust_domain: &str, stored: &[u8]) -> Result<Self, CertificateError> {
-        let Stored { certificate_pem, key_pem } = serde_json::from_slice(stored)
-            .map_err(|_| CertificateError::Unreadable("the mesh's CA"))?;
-        let issuer = Issuer::from_ca_cert_pem(&certificate_pem, KeyPair::from_pem(&key_pem)?)?;
-        Ok(Self { trust_domain: trust_domain.to_owned(), certificate_pem, issuer })
+    pub(crate) fn pem(&self) -> &CaPem {
+        &self.pem
     }
 
     /// Its certificate.
     pub fn certificate_pem(&self) -> &str {
-        &self.certificate_pem
+        &self.pem.certificate_pem
+    }
+
+    /// When its certificate expires, in seconds since the Unix epoch.
+    pub fn expires_s(&self) -> u64 {
+        let block = x509_parser::pem::parse_x509_pem(self.certificate_pem().as_bytes()).ok();
+        let not_after = block.and_then(|it| Some(it.1.parse_x509().ok()?.validity().not_after));
+        not_after.map_or(0, |it| it.timestamp().try_into().unwrap_or(0))
     }
 
     /// The SHA-256 of its certificate, in hexadecimal.
     pub fn fingerprint(&self) -> String {
-        let der = CertificateDer::from_pem_slice(self.certificate_pem.as_bytes());
+        let der = CertificateDer::from_pem_slice(self.certificate_pem().as_bytes());
         der.map(|der| ballast_trust::fingerprint(&der)).unwrap_or_default()
     }
 
@@ -175,7 +169,7 @@ impl Authority {
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages =
             vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-        Ok(params.signed_by(key, &self.issuer)?.pem() + &self.certificate_pem)
+        Ok(params.signed_by(key, &self.issuer)?.pem() + self.certificate_pem())
     }
 }
 

@@ -1,6 +1,6 @@
 //! A process's certificate in the mesh, and the TLS configurations that use it.
 //!
-//! Invariant: every handshake reads the current certificate and revocations, and no session is resumed. So neither a
+//! Invariant: every handshake reads the current certificate, CAs and revocations, and no session is resumed. So neither a
 //! renewal nor a revocation needs a new TLS configuration.
 
 use std::collections::BTreeSet;
@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use ballast_model::limits::MESH_OFFLINE_MAX_S;
+use ballast_model::mesh::MeshCas;
 use ballast_trust::ServerChain;
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::client::{ResolvesClientCert, Resumption};
@@ -25,6 +26,7 @@ use rustls::{
 
 use crate::authority::CertificateError;
 use crate::identity::{CONTROL_PLANE, Identity, WorkloadId};
+use crate::server_name;
 
 static PROVIDER: LazyLock<Arc<CryptoProvider>> =
     LazyLock::new(|| Arc::new(ballast_tls::suite::provider(&[], &[])));
@@ -34,6 +36,8 @@ static PROVIDER: LazyLock<Arc<CryptoProvider>> =
 pub struct Credentials {
     own: ArcSwapOption<Own>,
     revoked: ArcSwap<BTreeSet<WorkloadId>>,
+    /// Without them, only the CA of its own certificate is trusted.
+    cas: ArcSwapOption<MeshCas>,
 }
 
 #[derive(Debug)]
@@ -44,7 +48,7 @@ struct Own {
 }
 
 impl Credentials {
-    /// Replaces the certificate. `chain_pem` ends with the CA, which is the one that peers must chain up to.
+    /// Replaces the certificate. `chain_pem` ends with its CA.
     ///
     /// # Errors
     /// The chain or the key cannot be read, or they do not match.
@@ -71,6 +75,32 @@ impl Credentials {
             .store(Arc::new(ids.into_iter().filter_map(|id| WorkloadId::parse(id)).collect()));
     }
 
+    /// Replaces the CAs of a mesh whose CA has been rotated.
+    pub fn set_cas(&self, cas: Option<MeshCas>) {
+        self.cas.store(cas.map(Arc::new));
+    }
+
+    /// The generation of those CAs, unless its certificate is not from the one that issues.
+    pub fn ca_generation(&self) -> Option<u32> {
+        let cas = self.cas.load_full()?;
+        (self.ca_fingerprint()? == cas.issuing).then_some(cas.generation)
+    }
+
+    fn trusted(&self) -> Vec<String> {
+        match &*self.cas.load() {
+            Some(cas) => cas.trusted.clone(),
+            None => self.ca_fingerprint().into_iter().collect(),
+        }
+    }
+
+    /// Verifies its own certificate, as a peer would.
+    pub(crate) fn verify_own(self: &Arc<Self>) -> Result<(), Error> {
+        let key = self.key().ok_or(Error::NoCertificatesPresented)?;
+        let (leaf, rest) = key.cert.split_first().ok_or(Error::NoCertificatesPresented)?;
+        let clients = Clients { credentials: Arc::clone(self), is_control_plane: false };
+        clients.verify_client_cert(leaf, rest, UnixTime::now()).map(drop)
+    }
+
     /// Whether that workload is revoked.
     pub fn is_revoked(&self, id: WorkloadId) -> bool {
         self.revoked.load().contains(&id)
@@ -90,8 +120,10 @@ impl Credentials {
     pub fn client_config(self: &Arc<Self>, service: &str) -> ClientConfig {
         let (credentials, path) = (Arc::clone(self), format!("service/{service}"));
         self.connecting(move |chain| {
-            let ca_fingerprint = credentials.ca_fingerprint().ok_or(Invalid::UnknownIssuer)?;
-            match credentials.is_revoked(verify_server(chain, &ca_fingerprint, &path)?.workload) {
+            let (trusted, mut sent) =
+                (credentials.trusted(), chain.intermediates.iter().map(ballast_trust::fingerprint));
+            let issuer = sent.find(|it| trusted.contains(it)).ok_or(Invalid::UnknownIssuer)?;
+            match credentials.is_revoked(verify_server(chain, &issuer, &path)?.workload) {
                 true => Err(Invalid::Revoked.into()),
                 false => Ok(()),
             }
@@ -104,8 +136,12 @@ impl Credentials {
     }
 
     /// For a node that accepts sidecars. They may have no certificate yet, or one that expired while they were offline.
-    pub fn control_server_config(self: &Arc<Self>) -> ServerConfig {
-        self.accepting(true, Arc::<Self>::clone(self))
+    /// Those that ask for the CA of `newest` are shown that certificate instead.
+    pub fn control_server_config(self: &Arc<Self>, newest: &Arc<Self>) -> ServerConfig {
+        self.accepting(
+            true,
+            Arc::new(ByCa { oldest: Arc::clone(self), newest: Arc::clone(newest) }),
+        )
     }
 
     pub(crate) fn key(&self) -> Option<Arc<CertifiedKey>> {
@@ -171,9 +207,20 @@ impl ResolvesClientCert for Credentials {
     }
 }
 
-impl ResolvesServerCert for Credentials {
-    fn resolve(&self, _hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        self.key()
+/// A node's certificates from the two CAs of a rotation.
+#[derive(Debug)]
+struct ByCa {
+    oldest: Arc<Credentials>,
+    newest: Arc<Credentials>,
+}
+
+impl ResolvesServerCert for ByCa {
+    fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        let newest = self.newest.ca_fingerprint().map(|it| server_name::of_ca(&it));
+        match hello.server_name().is_some_and(|it| newest.as_deref() == Some(it)) {
+            true => self.newest.key(),
+            false => self.oldest.key(),
+        }
     }
 }
 
@@ -208,10 +255,8 @@ impl ClientCertVerifier for Clients {
         } else {
             now
         };
-        let verifier = ballast_trust::pinned_ca_client_verifier(
-            &PROVIDER,
-            self.credentials.ca_fingerprint().into_iter().collect(),
-        );
+        let verifier =
+            ballast_trust::pinned_ca_client_verifier(&PROVIDER, self.credentials.trusted());
         let verified = verifier.verify_client_cert(leaf, intermediates, now)?;
         match self.credentials.is_revoked(identity.workload) {
             true => Err(Invalid::Revoked.into()),

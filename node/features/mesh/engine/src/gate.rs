@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use arc_swap::ArcSwap;
+use ballast_model::spec::mesh_service::{SITE_CALLER, is_ingress};
 use ballast_model::{INGRESS, MeshAuthorization, MeshServiceSpec};
 use rustls::ServerConfig;
 use rustls::pki_types::CertificateDer;
@@ -17,6 +18,7 @@ use rustls::sign::CertifiedKey;
 use crate::credentials::Credentials;
 use crate::identity::{Identity, WorkloadId};
 use crate::rules::{self, Request};
+use crate::server_name;
 use crate::traffic::{Denial, LiveCounts, TrafficReport};
 
 /// Maximum distinct denied calls per caller in one report. Others are only counted.
@@ -33,26 +35,28 @@ pub struct Gate {
 
 #[derive(Debug, Default)]
 struct Known {
-    /// The workloads that have connections.
-    callers: BTreeMap<WorkloadId, Weak<Caller>>,
+    /// The callers that have connections, by workload and by service or site.
+    callers: BTreeMap<(WorkloadId, String), Weak<Caller>>,
     /// By calling service.
     counts: BTreeMap<String, Arc<LiveCounts>>,
     denials: BTreeMap<String, Vec<Denial>>,
 }
 
-/// A workload, or a node, with open connections to this sidecar.
+/// A workload, a node, or a site on a node, with open connections to one inbound port.
 #[derive(Debug)]
 pub struct Caller {
     gate: Arc<Gate>,
     identity: Identity,
     service: String,
+    tag: u64,
     counts: Arc<LiveCounts>,
     /// Whether it has had a call allowed since it was last cut off.
     has_access: AtomicBool,
 }
 
 impl Gate {
-    /// The uid of the virtual server that a gate guards. It is not a valid uid for a stored resource.
+    /// The uid of the virtual server that a gate guards. For a further port, the name of its service follows. It is not a
+    /// valid uid for a stored resource.
     pub const VIRTUAL_SERVER: &str = "(inbound)";
 
     /// A gate without rules.
@@ -84,7 +88,7 @@ impl Gate {
             self.credentials.is_revoked(caller.identity.workload)
                 || (!service.admits(&caller.service) && caller.has_access.swap(false, Relaxed))
         };
-        callers.iter().filter(has_lost_access).map(|caller| caller.tag()).collect()
+        callers.iter().filter(has_lost_access).map(|caller| caller.tag).collect()
     }
 
     /// While it is closed, handshakes fail before a caller has sent any data, so callers can try another workload.
@@ -92,12 +96,21 @@ impl Gate {
         self.is_closed.store(is_closed, Relaxed);
     }
 
-    /// The caller that has presented `chain` in a handshake under [`Self::server_config`].
-    pub fn caller(self: &Arc<Self>, chain: Option<&[CertificateDer<'_>]>) -> Option<Arc<Caller>> {
-        let identity = Identity::of(chain?.first()?)?;
-        let service = identity.service()?.to_owned();
-        let mut known = self.known();
-        if let Some(caller) = known.callers.get(&identity.workload).and_then(Weak::upgrade) {
+    /// The caller that has presented `chain` and asked for `server_name` in a handshake under [`Self::server_config`].
+    pub fn caller(
+        self: &Arc<Self>,
+        chain: Option<&[CertificateDer<'_>]>,
+        server_name: Option<&str>,
+    ) -> Option<Arc<Caller>> {
+        let mut identity = Identity::of(chain?.first()?)?;
+        let mut service = identity.service()?.to_owned();
+        // Only a node can speak for a site.
+        if let Some(site) = server_name.filter(|_| service == INGRESS).and_then(server_name::site) {
+            service = format!("{SITE_CALLER}{site}");
+            identity.spiffe_id = format!("{}{service}", identity.spiffe_id.strip_suffix(INGRESS)?);
+        }
+        let (mut known, key) = (self.known(), (identity.workload, service.clone()));
+        if let Some(caller) = known.callers.get(&key).and_then(Weak::upgrade) {
             return Some(caller);
         }
         let counts = Arc::clone(known.counts.entry(service.clone()).or_default());
@@ -105,10 +118,11 @@ impl Gate {
             gate: Arc::clone(self),
             identity,
             service,
+            tag: rand::random::<u64>() | 1,
             counts,
             has_access: AtomicBool::new(false),
         });
-        known.callers.insert(caller.identity.workload, Arc::downgrade(&caller));
+        known.callers.insert(key, Arc::downgrade(&caller));
         Some(caller)
     }
 
@@ -139,7 +153,7 @@ impl ResolvesServerCert for Gate {
 impl Caller {
     /// Identifies its connections. Never 0.
     pub fn tag(&self) -> u64 {
-        self.identity.workload.0 as u64 | 1
+        self.tag
     }
 
     /// Its SPIFFE ID.
@@ -147,9 +161,9 @@ impl Caller {
         &self.identity.spiffe_id
     }
 
-    /// Whether it is a node's virtual servers.
+    /// Whether it is a node's virtual servers, or one of their sites.
     pub fn is_ingress(&self) -> bool {
-        self.service == INGRESS
+        is_ingress(&self.service)
     }
 
     /// Whether the call may reach the application. A call that no rule allows is reported either way.

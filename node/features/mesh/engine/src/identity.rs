@@ -10,7 +10,7 @@ pub(crate) const CONTROL_PLANE: &str = "control-plane";
 
 /// The ID of a workload. It is part of the serial number of each of its certificates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct WorkloadId(pub(crate) u128);
+pub struct WorkloadId(u128);
 
 impl WorkloadId {
     /// A new one.

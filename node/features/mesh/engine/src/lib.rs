@@ -5,7 +5,7 @@
 //!        TrafficWindow ◄── reports ──┴── sidecar          Credentials                  Credentials, Gate
 //! ```
 //!
-//! Invariant: a peer's identity comes only from a certificate that the mesh's CA has signed. Nothing here opens a socket.
+//! Invariant: a peer's identity comes only from a certificate that one of the mesh's CAs has signed. Nothing here opens a socket.
 
 #![forbid(unsafe_code)]
 
@@ -13,9 +13,12 @@ mod authority;
 mod credentials;
 mod gate;
 mod identity;
+mod import;
 pub mod metrics;
 pub mod protocol;
+mod rotation;
 pub mod rules;
+pub mod server_name;
 mod token;
 mod traffic;
 
@@ -23,6 +26,7 @@ pub use authority::{Authority, CertificateError, KeyRequest};
 pub use credentials::Credentials;
 pub use gate::{Caller, Gate};
 pub use identity::{Identity, WorkloadId};
+pub use rotation::Authorities;
 pub use token::Token;
 pub use traffic::{Counts, Denial, EdgeReport, TrafficReport, TrafficWindow, WINDOW_S};
 

@@ -10,10 +10,11 @@
 //! Invariant: a message that cannot be decoded does not affect the next, so a sidecar that is too old for its
 //! configuration still receives revocations and certificates.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use ballast_model::mesh::{SidecarConfig, WorkloadState};
+use ballast_model::mesh::{ServedPort, SidecarConfig, WorkloadState};
 pub use ballast_net::{Channel, encode};
 use serde::{Deserialize, Serialize};
 
@@ -29,6 +30,8 @@ pub const SIDECAR_MESSAGE_MAX_BYTES: usize = 1 << 20;
 pub const ENROLLMENT_MAX_BYTES: usize = 32 << 10;
 /// Largest message from a node, in bytes.
 pub const NODE_MESSAGE_MAX_BYTES: usize = 64 << 20;
+/// Most further ports of one sidecar.
+pub const PORT_MAX_COUNT: usize = 16;
 /// The path below `/peer/v1/` at which a node returns its [`NodeReport`].
 pub const PEER_PATH: &str = "mesh";
 
@@ -69,6 +72,14 @@ pub struct SidecarStatus {
     pub pool: Option<String>,
     /// Its mTLS port.
     pub address: Option<SocketAddr>,
+    /// Whether it was started with `--standby`.
+    pub standby: bool,
+    /// Its further ports that pass their health checks, by service.
+    pub ports: BTreeMap<String, ServedPort>,
+    /// The generation of the mesh's CAs that it has caught up with.
+    pub ca_generation: Option<u32>,
+    /// Its `--ca-fingerprint`.
+    pub pinned_ca: Option<String>,
     /// Its version.
     pub version: String,
     /// Why its application is unhealthy, or how its calls fail.
@@ -139,6 +150,8 @@ pub struct NodeReport {
     pub error: Option<String>,
     /// The sidecars, by workload ID, each with the expiry of its certificate in seconds since the Unix epoch.
     pub sidecars: Vec<(String, SidecarStatus, u64)>,
+    /// The generation of the mesh's CAs that the node has caught up with.
+    pub ca_generation: Option<u32>,
     /// Their traffic.
     pub edges: Vec<EdgeReport>,
 }

@@ -13,8 +13,7 @@ fn now_s() -> u64 {
 }
 
 fn authority() -> Authority {
-    Authority::open("shop.test", &Authority::generate("shop.test", now_s() - 100 * HOUR_S).unwrap())
-        .unwrap()
+    Authority::generate("shop.test", now_s() - 100 * HOUR_S).unwrap()
 }
 
 /// A workload with a certificate that is valid for an hour from `issued_s`.
@@ -80,7 +79,8 @@ fn a_node_accepts_an_expired_certificate_for_renewal_and_no_workload_passes_for_
     let (ca, node) = (authority(), Arc::<Credentials>::default());
     ca.certify_control_plane(&node, now_s()).unwrap();
     let connects = |from: Arc<Credentials>, to: &Arc<Credentials>| {
-        handshake(from.control_client_config(ca.fingerprint()), to.control_server_config()).is_ok()
+        handshake(from.control_client_config(ca.fingerprint()), to.control_server_config(to))
+            .is_ok()
     };
     assert!(connects(Arc::default(), &node));
     assert!(connects(workload(&ca, "web", now_s() - 50 * HOUR_S), &node));
@@ -95,7 +95,9 @@ fn the_gate_denies_by_default_reports_denials_and_cuts_callers_that_lose_access(
     let connection =
         handshake(workload(&ca, "web", now_s()).client_config("orders"), gate.server_config())
             .unwrap();
-    let caller = gate.caller(connection.peer_certificates()).unwrap();
+    // Only a node can speak for a site.
+    let site = server_name::of_site("store").unwrap();
+    let caller = gate.caller(connection.peer_certificates(), Some(site.as_ref())).unwrap();
     assert_eq!(caller.spiffe_id(), "spiffe://shop.test/service/web");
     for number in 0..100 {
         assert!(!caller.authorize(Some((b"GET", format!("/{number}?secret").as_bytes()))));
@@ -168,4 +170,32 @@ fn reports_count_only_for_known_services_and_leave_the_window() {
     assert_eq!((outbound.to.as_str(), outbound.recent.errors), ("db", 4));
     assert_eq!((inbound.recent.calls, inbound.recent.quantile_ms(0.5)), (u64::MAX, Some(1.152)));
     assert_eq!(window.reports(1_000 + WINDOW_S), []);
+}
+
+#[test]
+fn a_site_name_survives_the_server_name() {
+    for name in ["Shop_v2.example-1", &"x".repeat(120)] {
+        let encoded = server_name::of_site(name).unwrap();
+        assert_eq!(server_name::site(encoded.as_ref()).as_deref(), Some(name));
+    }
+    assert_eq!(server_name::site("zz.site"), None);
+}
+
+#[test]
+fn a_retired_ca_is_no_longer_trusted() {
+    let (old, new) = (authority(), authority());
+    let (web, orders) = (workload(&old, "web", now_s()), workload(&new, "orders", now_s()));
+    let connects = |authorities: &Authorities| {
+        orders.set_cas(authorities.published());
+        handshake(
+            web.client_config("orders"),
+            Arc::new(Gate::new(Arc::clone(&orders))).server_config(),
+        )
+        .is_ok()
+    };
+    let rotating = Authorities::new(old).begin(new).switch();
+    web.set_cas(rotating.published());
+    assert!(connects(&rotating));
+    assert_eq!((web.ca_generation(), orders.ca_generation()), (None, Some(2)));
+    assert!(!connects(&rotating.finish()));
 }

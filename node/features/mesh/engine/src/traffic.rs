@@ -187,6 +187,9 @@ pub struct TrafficReport {
     pub failed: BTreeMap<String, u64>,
     /// The calls in flight to its application.
     pub in_flight_count: u64,
+    /// The inbound calls of further ports, by service.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub ports: BTreeMap<String, TrafficReport>,
 }
 
 /// The recent traffic on one edge of the service graph.

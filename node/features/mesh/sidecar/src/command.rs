@@ -1,10 +1,12 @@
 //! `ballastd sidecar`: runs beside an application, and connects it to the service mesh.
 
+use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
+use ballast_mesh::protocol::PORT_MAX_COUNT;
 use ballastd_process::logging::{self, LogFormat};
 use rustix::process::{DumpableBehavior, set_dumpable_behavior};
 
@@ -34,6 +36,12 @@ pub struct Arguments {
     /// Pool to join [default: the first pool of the service]
     #[arg(long, env = "BALLAST_SIDECAR_POOL", requires = "app")]
     pub(crate) pool: Option<String>,
+    /// A further port of the application, for a mesh service with `port_of`; its mTLS port follows that of --listen or of the previous --port
+    #[arg(long = "port", env = "BALLAST_SIDECAR_PORT", value_name = "SERVICE=ADDRESS", value_delimiter = ',', requires = "app", value_parser = further_port)]
+    pub(crate) ports: Vec<(String, SocketAddr)>,
+    /// Take calls only while no other workload of the pool can
+    #[arg(long, env = "BALLAST_SIDECAR_STANDBY", requires = "app", value_parser = clap::builder::BoolishValueParser::new())]
+    pub(crate) standby: bool,
     /// Address of the mTLS port for callers
     #[arg(
         long,
@@ -76,6 +84,23 @@ pub struct Arguments {
 }
 
 impl Arguments {
+    /// Checks what depends on several options.
+    pub(crate) fn check(&self) -> Result<()> {
+        ensure!(self.listen.port() != 0, "--listen needs a port");
+        ensure!(
+            self.ports.len() <= PORT_MAX_COUNT,
+            "a sidecar has at most {PORT_MAX_COUNT} further ports"
+        );
+        let services: BTreeSet<_> = self.ports.iter().map(|it| &it.0).collect();
+        ensure!(services.len() == self.ports.len(), "--port names a service twice");
+        let first = self.listen.port().max(self.advertise.map_or(0, |it| it.port()));
+        ensure!(
+            usize::from(u16::MAX - first) >= self.ports.len(),
+            "each --port needs an mTLS port above {first}; choose a lower one"
+        );
+        Ok(())
+    }
+
     pub(crate) fn drain_timeout(&self) -> Duration {
         Duration::from_secs(self.drain_timeout_s.into())
     }
@@ -131,6 +156,12 @@ fn local_address(text: &str) -> Result<SocketAddr, String> {
     let address =
         port.map(|port| (Ipv4Addr::LOCALHOST, port).into()).or_else(|_| text.parse::<SocketAddr>());
     address.ok().filter(|it| it.port() != 0).ok_or_else(|| "expected PORT or IP:PORT".to_owned())
+}
+
+fn further_port(text: &str) -> Result<(String, SocketAddr), String> {
+    let parts = text.trim().split_once('=').filter(|it| !it.0.is_empty());
+    let (service, address) = parts.ok_or("expected SERVICE=PORT or SERVICE=IP:PORT")?;
+    Ok((service.to_owned(), local_address(address)?))
 }
 
 /// Port 0 stands for that of `--listen`.

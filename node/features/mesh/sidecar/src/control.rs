@@ -12,7 +12,7 @@ use ballast_clock::since_epoch;
 use ballast_mesh::protocol::{
     Channel, FromNode, FromSidecar, NODE_MESSAGE_MAX_BYTES, Refusal, SILENCE_LIMIT, SidecarStatus,
 };
-use ballast_mesh::{Credentials, KeyRequest};
+use ballast_mesh::{Credentials, KeyRequest, server_name};
 use rand::seq::SliceRandom;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -39,6 +39,14 @@ type NodeChannel = Channel<TlsStream<TcpStream>>;
 #[error("{1}")]
 pub(super) struct Refused(pub(super) Refusal, pub(super) String);
 
+/// A server's certificate is not from the CA that the sidecar expects.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "the server's certificate is not from this mesh's CA; use the mesh port of the right cluster, not the API port. If \
+     the CA has been rotated, provide a new token or --ca-fingerprint"
+)]
+struct OtherCa;
+
 /// Keeps a connection to any node. Returns only with a reason to exit.
 pub(super) async fn run(sidecar: &Sidecar) -> anyhow::Error {
     let mut must_enroll = sidecar.credentials.identity().is_none();
@@ -46,6 +54,7 @@ pub(super) async fn run(sidecar: &Sidecar) -> anyhow::Error {
     loop {
         let (servers, mut errors) = resolve(&sidecar.arguments.servers).await;
         for server in &servers {
+            let was_enrolling = must_enroll;
             let Err(error) = attend(sidecar, *server, servers.len() > 1, &mut must_enroll).await;
             match error.downcast_ref::<Refused>().map(|it| it.0) {
                 Some(Refusal::Revoked) => {
@@ -60,6 +69,13 @@ pub(super) async fn run(sidecar: &Sidecar) -> anyhow::Error {
                 // One that has a certificate keeps serving, and the cluster may yet be restored from a backup.
                 Some(Refusal::Invalid) => must_enroll = false,
                 Some(Refusal::Unknown) => must_enroll = true,
+                // It has missed a rotation. With a token for the new CA, it can enroll again.
+                None if error.is::<OtherCa>() => {
+                    let ticket = enrollment::read_ticket(&sidecar.arguments);
+                    must_enroll = ticket.is_ok_and(|it| {
+                        Some(it.ca_fingerprint) != sidecar.credentials.ca_fingerprint()
+                    }) && !was_enrolling;
+                }
                 Some(Refusal::Unavailable) | None => {}
             }
             if sidecar.registered.send_replace(None).is_some() {
@@ -83,12 +99,13 @@ pub(super) async fn connect(
     ca_fingerprint: String,
     server: SocketAddr,
 ) -> Result<(NodeChannel, IpAddr)> {
+    let name = server_name::of_ca(&ca_fingerprint).try_into()?;
     let connector = TlsConnector::from(Arc::new(credentials.control_client_config(ca_fingerprint)));
     let connecting = async {
         let stream = TcpStream::connect(server).await?;
         stream.set_nodelay(true)?;
         let local = stream.local_addr()?.ip();
-        let stream = connector.connect(server.ip().into(), stream).await.map_err(explain_tls)?;
+        let stream = connector.connect(name, stream).await.map_err(explain_tls)?;
         Ok((Channel::new(stream, NODE_MESSAGE_MAX_BYTES, SILENCE_LIMIT), local))
     };
     timeout(CONNECT_TIMEOUT, connecting).await.ok().context("the connection timed out")?
@@ -97,9 +114,7 @@ pub(super) async fn connect(
 fn explain_tls(error: io::Error) -> anyhow::Error {
     match error.get_ref().and_then(|it| it.downcast_ref()) {
         Some(rustls::Error::InvalidCertificate(rustls::CertificateError::UnknownIssuer)) => {
-            anyhow!(
-                "the server's certificate is not from this mesh's CA; use the mesh port of the right cluster, not the API port"
-            )
+            OtherCa.into()
         }
         _ => anyhow::Error::from(error).context("the TLS handshake failed"),
     }
@@ -212,6 +227,8 @@ impl Session<'_> {
         let address = arguments.app.map(|_| address);
         let status = SidecarStatus {
             address,
+            standby: arguments.standby,
+            pinned_ca: arguments.ca_fingerprint.clone(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             ..self.sidecar.status.borrow().clone()
         };
@@ -271,11 +288,12 @@ impl Session<'_> {
     }
 
     async fn renew_if_due(&mut self) -> Result<()> {
-        let is_due = self
-            .sidecar
-            .credentials
-            .identity()
-            .is_some_and(|it| since_epoch().as_secs() >= it.renewal_s());
+        let credentials = &self.sidecar.credentials;
+        let cas =
+            self.pending.config.as_ref().and_then(|it| it.cas.as_ref()).filter(|_| !self.is_behind);
+        let is_due =
+            credentials.identity().is_some_and(|it| since_epoch().as_secs() >= it.renewal_s())
+                || cas.is_some_and(|it| credentials.ca_fingerprint().as_ref() != Some(&it.issuing));
         if is_due && self.new_key_pem.is_none() && Instant::now() >= self.next_renewal {
             let KeyRequest { key_pem, request_pem } = KeyRequest::generate()?;
             self.new_key_pem = Some(key_pem);

@@ -19,7 +19,7 @@ use crate::command::Arguments;
 /// A token, and the CA that the cluster must show before it gets the token.
 pub(super) struct Ticket {
     token: String,
-    ca_fingerprint: String,
+    pub(super) ca_fingerprint: String,
 }
 
 /// Loads the stored identity and configuration. Without an identity, it checks that the sidecar can enroll.

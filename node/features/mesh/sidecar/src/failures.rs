@@ -54,6 +54,9 @@ impl Failures {
                 }
                 continue;
             }
+            if server.name().starts_with(Gate::VIRTUAL_SERVER) {
+                continue;
+            }
             // That is how a TCP connection is denied, which the called sidecar counts.
             let is_reset =
                 |reason| reason == FailureReason::UpstreamClosedEarly && is_tcp(server.name());

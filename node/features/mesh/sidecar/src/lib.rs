@@ -15,6 +15,7 @@ pub mod command;
 mod control;
 mod enrollment;
 mod failures;
+mod inbound;
 mod local;
 mod old_processes;
 mod proxy;
@@ -27,7 +28,7 @@ use std::fs::File;
 use std::net::TcpListener;
 use std::sync::{Arc, Mutex};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use ballast_mesh::protocol::{HEARTBEAT_INTERVAL, SidecarStatus};
 use ballast_mesh::{Credentials, TrafficReport, TrafficWindow};
 use ballast_model::mesh::WorkloadState;
@@ -88,7 +89,7 @@ impl Exclusive {
 
 /// Runs until SIGTERM or SIGINT, until the workload is revoked, or until an upgrade has left it without connections.
 pub(crate) async fn run(arguments: Arguments) -> Result<()> {
-    ensure!(arguments.listen.port() != 0, "--listen needs a port");
+    arguments.check()?;
     let mut signals = Signals::listen()?;
     let (exclusive, inherited) = match upgrade::inherit().await? {
         Some((exclusive, inherited)) => (exclusive, Some(inherited)),

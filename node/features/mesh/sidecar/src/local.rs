@@ -7,7 +7,6 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use ballast_mesh::Gate;
 use ballast_model::config::Table;
 use ballast_model::mesh::{ApplicationPool, SidecarConfig};
 use ballast_model::resource::Labels;
@@ -17,41 +16,19 @@ use ballast_model::{
     Resource, Spec, VirtualServerSpec,
 };
 
+use super::inbound::{self, APPLICATION, Inbound};
 use super::proxy::Phase;
 use crate::command::Arguments;
 
-/// The name of the application's pool and default monitor. No stored resource can have it.
-pub(super) const APPLICATION: &str = "(application)";
 /// A timeout that does not expire in practice. TCP keepalive detects dead peers instead.
 pub(super) const NEVER_MS: u64 = 365 * 86_400_000;
 const KEEP_ALIVE_S: u32 = 5;
-
-/// The pool that the sidecar joins, if it has an application.
-///
-/// # Errors
-/// The service has no such pool.
-pub(super) fn pool<'a>(
-    arguments: &Arguments,
-    config: &'a SidecarConfig,
-) -> Result<Option<&'a ApplicationPool>, String> {
-    if arguments.app.is_none() {
-        return Ok(None);
-    }
-    let found =
-        config.pools.iter().find(|it| arguments.pool.as_ref().is_none_or(|name| *name == it.name));
-    found.map(Some).ok_or_else(|| match &arguments.pool {
-        Some(name) => format!(
-            "the service has no pool {name}; add it to the service's pools, or change --pool"
-        ),
-        None => "the service has no pool; add one to its pools, or omit --app".to_owned(),
-    })
-}
 
 /// Whether the call's local port is the application's. Opening it would pass inbound calls on under this identity.
 pub(super) fn takes_application_port(arguments: &Arguments, call: &MeshCall) -> bool {
     let is_local =
         |app: SocketAddr| app.ip() == arguments.outbound_address || app.ip().is_unspecified();
-    arguments.app.is_some_and(|app| app.port() == call.port && is_local(app))
+    inbound::all(arguments).any(|it| it.application.port() == call.port && is_local(it.application))
 }
 
 /// The configuration for the data plane and the prober.
@@ -72,18 +49,19 @@ pub(super) fn config(arguments: &Arguments, received: &SidecarConfig, phase: Pha
         };
         put(&mut config.virtual_servers, &call.service, spec);
     }
-    if let Some((app, Ok(Some(pool)))) = arguments.app.map(|app| (app, pool(arguments, received))) {
-        add_application(&mut config, app, pool);
+    for port in inbound::all(arguments) {
+        let Ok((service, pool)) = port.resolve(received) else { continue };
+        add_application(&mut config, port, pool);
         put(
             &mut config.virtual_servers,
-            Gate::VIRTUAL_SERVER,
-            inbound(arguments.listen, received.service.protocol, phase),
+            &port.virtual_server(),
+            listener(port, service.protocol, phase),
         );
     }
     config
 }
 
-fn add_application(config: &mut Config, address: SocketAddr, pool: &ApplicationPool) {
+fn add_application(config: &mut Config, port: Inbound<'_>, pool: &ApplicationPool) {
     let mut monitors = pool.monitors.clone();
     if monitors.is_empty() {
         let monitor = MonitorSpec {
@@ -97,19 +75,22 @@ fn add_application(config: &mut Config, address: SocketAddr, pool: &ApplicationP
         monitors.push(APPLICATION.to_owned());
     }
     let spec = PoolSpec {
-        members: vec![MemberSpec::new(address)],
+        members: vec![MemberSpec::new(port.application)],
         monitors,
         protocol: pool.protocol,
         idle_connection_timeout_ms: pool.idle_connection_timeout_ms,
         ..PoolSpec::default()
     };
-    put(&mut config.pools, APPLICATION, spec);
+    put(&mut config.pools, &port.local_pool(), spec);
 }
 
-fn inbound(address: SocketAddr, protocol: MeshProtocol, phase: Phase) -> VirtualServerSpec {
+fn listener(port: Inbound<'_>, protocol: MeshProtocol, phase: Phase) -> VirtualServerSpec {
     let is_http = protocol == MeshProtocol::Http;
-    let mut spec =
-        transparent(if is_http { Protocol::Https } else { Protocol::Tls }, address, APPLICATION);
+    let mut spec = transparent(
+        if is_http { Protocol::Https } else { Protocol::Tls },
+        port.listen(),
+        &port.local_pool(),
+    );
     spec.http.response_timeout_ms = NEVER_MS;
     spec.http.body_idle_timeout_ms = NEVER_MS;
     spec.http.keep_alive = phase < Phase::Refusing;

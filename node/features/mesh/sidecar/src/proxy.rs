@@ -1,8 +1,9 @@
 //! A sidecar's data plane and health checks.
 //!
-//! Invariant: the gate has the new rules and revocations before any listener or pool changes.
+//! Invariant: the gates have the new rules, CAs and revocations before any listener or pool changes.
 
 use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
 use std::os::fd::OwnedFd;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
@@ -12,12 +13,12 @@ use ballast_clock::since_epoch;
 use ballast_health::{Environment, Prober, ProberOptions};
 use ballast_l4::TcpHandlers;
 use ballast_l7::HttpHandlers;
-use ballast_mesh::Gate;
 use ballast_mesh::protocol::SidecarStatus;
+use ballast_mesh::{Gate, TrafficReport};
 use ballast_model::event::EventBody;
 use ballast_model::mesh::{SidecarConfig, WorkloadState};
 use ballast_model::status::{Health, MemberStatus};
-use ballast_model::{MeshProtocol, Sealed, Snapshot, State, Transport};
+use ballast_model::{MeshProtocol, MeshServiceSpec, Sealed, Snapshot, State, Transport};
 use ballast_telemetry::prometheus::{self, Metrics};
 use ballast_telemetry::{AccessLog, CounterRegistry};
 use ballast_workers::{DataPlane, DataPlaneConfig, Handlers, HandoverSockets, Inheritance};
@@ -30,6 +31,7 @@ use tokio::sync::broadcast;
 use tokio::time::timeout;
 
 use super::failures::Failures;
+use super::inbound::{self, APPLICATION, Inbound};
 use super::old_processes::{Activity, OldProcess};
 use super::state_dir::Received;
 use super::{Sidecar, local};
@@ -54,7 +56,8 @@ pub(super) enum Phase {
 pub(super) struct Proxy {
     plane: DataPlane,
     prober: Prober,
-    gate: Arc<Gate>,
+    /// By the uid of their virtual servers.
+    gates: BTreeMap<String, Arc<Gate>>,
     counters: Arc<CounterRegistry>,
     access_log: AccessLog,
     /// Counts the configurations that were applied.
@@ -71,11 +74,13 @@ impl Proxy {
         let handlers = Handlers::default()
             .with_streams(Arc::new(HttpHandlers::new(access_log.clone())))
             .with_streams(Arc::new(TcpHandlers::new(access_log.clone())));
-        let gate = Arc::new(Gate::new(Arc::clone(&sidecar.credentials)));
+        let gate = || Arc::new(Gate::new(Arc::clone(&sidecar.credentials)));
+        let gates: BTreeMap<_, _> =
+            inbound::all(arguments).map(|it| (it.virtual_server(), gate())).collect();
         let config = DataPlaneConfig {
             connection_max_count: machine::connection_max_count(),
             mesh_credentials: Arc::clone(&sidecar.credentials),
-            mesh_gate: Some(Arc::clone(&gate)),
+            mesh_gates: gates.clone(),
             ..DataPlaneConfig::for_trial(arguments.workers.into())
         };
         let counters = Arc::clone(&config.counters);
@@ -91,7 +96,7 @@ impl Proxy {
         Ok(Self {
             plane,
             prober,
-            gate,
+            gates,
             counters,
             access_log,
             index: Cell::new(0),
@@ -103,7 +108,16 @@ impl Proxy {
     pub(super) async fn apply(&self, sidecar: &Sidecar, received: &Received, phase: Phase) {
         sidecar.credentials.set_revoked(&received.revoked);
         let Some(config) = &received.config else { return };
-        let cut_off = self.gate.update(&config.service);
+        sidecar.credentials.set_cas(config.cas.clone());
+        let (mut cut_off, closed) = (BTreeSet::new(), MeshServiceSpec::default());
+        for port in inbound::all(&sidecar.arguments) {
+            let further = config.ports.get(port.name).map_or(&closed, |it| &it.service);
+            cut_off.extend(self.gate(port).update(if port.name.is_empty() {
+                &config.service
+            } else {
+                further
+            }));
+        }
         if !cut_off.is_empty() {
             self.plane.cut_callers(cut_off).await;
         }
@@ -161,7 +175,7 @@ impl Proxy {
         self.prober.events()
     }
 
-    /// Opens or closes the gate according to the application's health, and returns the status to report.
+    /// Opens or closes the gates according to the application's health, and returns the status to report.
     pub(super) fn update_status(&self, sidecar: &Sidecar, phase: Phase) -> SidecarStatus {
         let received = sidecar.received.borrow();
         let offline = (phase > Phase::Serving).then_some(WorkloadState::Offline);
@@ -172,32 +186,50 @@ impl Proxy {
                 ..SidecarStatus::default()
             };
         };
-        let pool = local::pool(&sidecar.arguments, config);
-        let (state, health_reason) = match &pool {
-            Ok(Some(_)) => self.health(),
-            Ok(None) => (Some(WorkloadState::Healthy), None),
-            Err(error) => (Some(WorkloadState::Unhealthy), Some(error.clone())),
-        };
-        // Over HTTP, callers learn from the response that they can try elsewhere.
-        let is_down =
-            config.service.protocol == MeshProtocol::Tcp && state != Some(WorkloadState::Healthy);
-        self.gate.set_closed(is_down || phase >= Phase::Refusing);
+        let mut status =
+            SidecarStatus { state: Some(WorkloadState::Healthy), ..SidecarStatus::default() };
+        for port in inbound::all(&sidecar.arguments) {
+            let resolved = port.resolve(config);
+            let (state, reason) = match &resolved {
+                Ok(_) => self.health(port),
+                Err(error) => (Some(WorkloadState::Unhealthy), Some(error.clone())),
+            };
+            let (service, pool) = resolved.ok().unzip();
+            let is_healthy = state == Some(WorkloadState::Healthy);
+            // Over HTTP, callers learn from the response that they can try elsewhere.
+            let is_tcp = service.is_some_and(|it| it.protocol == MeshProtocol::Tcp);
+            self.gate(port).set_closed(is_tcp && !is_healthy || phase >= Phase::Refusing);
+            if port.name.is_empty() {
+                (status.state, status.health_reason) = (state, reason);
+                status.pool = pool.map(|it| it.name.clone());
+                continue;
+            }
+            status.ports.extend(
+                pool.filter(|_| is_healthy).map(|it| (port.name.to_owned(), port.served(it))),
+            );
+            // Until the port has been checked, what was registered before a restart stays.
+            status.state =
+                status.state.filter(|it| state.is_some() || *it != WorkloadState::Healthy);
+            let reason = reason
+                .filter(|_| !is_healthy)
+                .map(|it| if pool.is_some() { format!("port {}: {it}", port.name) } else { it });
+            status.health_reason = status.health_reason.or(reason);
+        }
         // Callers run no monitors, so only an ejection takes a member down.
         let ejected = self
             .members()
             .into_iter()
-            .filter(|it| it.pool != local::APPLICATION && it.health == Health::Down);
+            .filter(|it| !it.pool.starts_with(APPLICATION) && it.health == Health::Down);
         SidecarStatus {
-            state: offline.or(state),
-            pool: pool.ok().flatten().map(|it| it.name.clone()),
-            health_reason,
+            state: offline.or(status.state),
+            ca_generation: sidecar.credentials.ca_generation(),
             ejected: ejected.map(|it| (it.pool, it.member)).collect(),
             // A stopping data plane refuses every configuration.
             error: received
                 .error
                 .clone()
                 .or_else(|| self.error(sidecar, config).filter(|_| phase < Phase::Closed)),
-            ..SidecarStatus::default()
+            ..status
         }
     }
 
@@ -221,10 +253,14 @@ impl Proxy {
         pools.values().flat_map(|pool| pool.statuses(ballast_clock::now_ms())).collect()
     }
 
-    fn health(&self) -> (Option<WorkloadState>, Option<String>) {
+    fn gate(&self, port: Inbound<'_>) -> &Gate {
+        &self.gates[&port.virtual_server()]
+    }
+
+    fn health(&self, port: Inbound<'_>) -> (Option<WorkloadState>, Option<String>) {
         let listeners = self.plane.listener_statuses();
         if let Some(closed) =
-            listeners.iter().find(|it| it.virtual_server == Gate::VIRTUAL_SERVER && !it.listening)
+            listeners.iter().find(|it| it.virtual_server == port.virtual_server() && !it.listening)
         {
             let reason = format!(
                 "cannot listen on {}: {}",
@@ -235,7 +271,7 @@ impl Proxy {
         }
         let pools = Arc::clone(&self.plane.pools().borrow());
         let status = pools
-            .get(local::APPLICATION)
+            .get(&port.local_pool())
             .and_then(|pool| pool.statuses(ballast_clock::now_ms()).next());
         match status {
             Some(status) if status.health == Health::Up => {
@@ -243,9 +279,7 @@ impl Proxy {
             }
             Some(status) if status.health == Health::Down => (
                 Some(WorkloadState::Unhealthy),
-                Some(
-                    status.reason.replace(&format!("monitor {}", local::APPLICATION), "TCP check"),
-                ),
+                Some(status.reason.replace(&format!("monitor {APPLICATION}"), "TCP check")),
             ),
             _ => (None, None),
         }
@@ -253,7 +287,13 @@ impl Proxy {
 
     /// Publishes the calls since the last report.
     pub(super) fn report(&self, sidecar: &Sidecar) {
-        let mut report = self.gate.take_report();
+        let mut report = TrafficReport::default();
+        for port in inbound::all(&sidecar.arguments) {
+            match port.name {
+                "" => report = self.gate(port).take_report(),
+                name => _ = report.ports.insert(name.to_owned(), self.gate(port).take_report()),
+            }
+        }
         let config = sidecar.received.borrow().config.clone();
         let is_tcp = |name: &str| {
             let callee = config.as_ref().and_then(|it| it.resources.mesh_services.get(name));
@@ -263,12 +303,12 @@ impl Proxy {
         report.in_flight_count = self.activity(sidecar).in_flight_count;
         if let Some(identity) = sidecar.credentials.identity() {
             let mut traffic = sidecar.traffic.lock().unwrap_or_else(PoisonError::into_inner);
-            traffic.add(
-                identity.service().unwrap_or_default(),
-                &report,
-                |_| true,
-                since_epoch().as_secs(),
-            );
+            let ports = report.ports.iter().map(|(name, it)| (name.as_str(), it));
+            for (service, report) in
+                ports.chain([(identity.service().unwrap_or_default(), &report)])
+            {
+                traffic.add(service, report, |_| true, since_epoch().as_secs());
+            }
         }
         sidecar.report.send_replace(report);
     }
@@ -288,13 +328,13 @@ impl Proxy {
             .filter(|it| it.spec.protocol == MeshProtocol::Http)
             .flat_map(|it| &it.spec.pools)
             .collect();
-        let application = members.iter().filter(|it| it.pool == local::APPLICATION);
+        let application = members.iter().filter(|it| it.pool.starts_with(APPLICATION));
         let servers = self.counters.all();
         let own = Activity {
             in_flight_count: application.map(|it| it.in_flight).sum(),
             is_busy: servers
                 .iter()
-                .any(|it| it.name() == Gate::VIRTUAL_SERVER && it.connections() > 0)
+                .any(|it| it.name().starts_with(Gate::VIRTUAL_SERVER) && it.connections() > 0)
                 || members.iter().any(|it| it.in_flight > 0 && pools.contains(&&it.pool)),
         };
         sidecar.old_processes.iter().map(OldProcess::activity).fold(own, |sum, old| Activity {

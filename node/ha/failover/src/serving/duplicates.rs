@@ -55,8 +55,8 @@ impl Duplicates {
             let servers = config.virtual_servers.iter().filter(|it| it.spec.addresses.iter().any(listens));
             let virtual_servers: Vec<_> = servers.map(|it| it.name.clone()).collect();
             let error = format!(
-                "the host with MAC address {} also uses {address}; remove the address from that host, or if it is another node, restore \
-                 the network between the nodes",
+                "the host with MAC address {} also uses {address}; remove the address from that host, or if it is another node, check \
+                 the network and the firewalls between the nodes",
                 written(it.mac)
             );
             let cause = Hindrance::NotRunnable { error }.into();

@@ -5,6 +5,7 @@
 //! traffic falls,      ──► watch the SYNs ──► known clients get no reply ──► reported
 //! or a route changes                                  ├─► another node has another route to them ──► a route fault
 //!                                                     └─► this machine drops their SYNs ──► unreachable listeners
+//!                                        └─► anyone gets none, and no client has ever connected ──► a warning
 //! ```
 //!
 //! Invariant: while traffic flows as usual, no packet is looked at.
@@ -20,6 +21,7 @@ use ballast_netlink::{Handshake, handshake};
 use tokio::task::spawn_blocking;
 use tokio::time::{MissedTickBehavior, interval};
 
+use super::Serving;
 use crate::Inner;
 use crate::kernel::{Syn, SynTap};
 
@@ -27,12 +29,14 @@ mod attempts;
 mod misrouted;
 mod replies;
 mod stalls;
+mod unproven;
 
 pub(super) use attempts::Attempts;
 pub(super) use replies::NextHop;
 use replies::next_hops;
 pub(crate) use replies::{CLIENTS, respond};
 use stalls::Stalls;
+use unproven::Unproven;
 
 const INTERVAL: Duration = Duration::from_millis(500);
 /// Most clients whose routes are compared.
@@ -49,6 +53,8 @@ const SMOOTHING: [f64; 2] = [0.3, 0.01];
 const WATCH_TIME: Duration = Duration::from_secs(10);
 /// How long the SYNs are watched, whatever the traffic, after the node has got or lost a group, or its route to a client has changed.
 const CHANGE_TIME: Duration = Duration::from_secs(30);
+/// The same after a listener has been added. Its first client may take a while to come.
+const NEW_LISTENER_TIME: Duration = Duration::from_secs(600);
 
 /// What the task keeps between its turns.
 #[derive(Default)]
@@ -66,6 +72,12 @@ struct Watcher {
     changed_at: Option<Instant>,
     tap: Option<SynTap>,
     stalls: Stalls,
+    unproven: Unproven,
+    /// The listeners, and the index of the configuration that has them.
+    listeners: (u64, Listeners),
+    listener_added_at: Option<Instant>,
+    /// Whether the last turn has reported clients. Only the SYNs can show when that ends.
+    has_failing_clients: bool,
 }
 
 /// Runs until the node stops.
@@ -84,16 +96,23 @@ impl Watcher {
         if config.traffic_groups.iter().next().is_none() && self.tap.is_none() {
             return;
         }
-        let is_quiet = self.follow_traffic(inner, now).await;
+        if self.listeners.0 != snapshot.index {
+            let (index, before) =
+                std::mem::replace(&mut self.listeners, (snapshot.index, Listeners::all(config)));
+            if index != 0 && !self.listeners.1.0.is_subset(&before.0) {
+                self.listener_added_at = Some(now);
+            }
+        }
+        let is_quiet = self.follow_traffic(inner, now).await || self.has_failing_clients;
         let max_count = if is_quiet { CLIENT_MAX_COUNT } else { 0 };
         // In this order, so that no attempt is seen without the connection that it has led to.
         let syns = self.tap.as_ref().map(SynTap::read).unwrap_or_default();
         let accepted = inner.view.take_clients();
-        let own = if syns.is_empty() { Listeners::default() } else { Listeners::all(config) };
-        let syns: Vec<_> = syns.into_iter().filter(|it| own.has(it.listener)).collect();
+        let syns: Vec<_> =
+            syns.into_iter().filter(|it| self.listeners.1.has(it.listener)).collect();
+        let succeeded = inner.serving().attempts.observe(&syns, &accepted, now);
         let silent = {
             let attempts = &mut inner.serving().attempts;
-            attempts.observe(&syns, &accepted, now);
             let group_of = |it| self.group_of(config, it).filter(|_| self.tap.is_some());
             attempts.sort(|it| group_of(it).map(|group| self.given_up.contains_key(group)));
             attempts.silent(max_count, now)
@@ -121,8 +140,11 @@ impl Watcher {
         let dropped = dropped_here(inner, &unanswered).await;
         let mut listeners = self.stalled_listeners(inner, config, now).await;
         let mut serving = inner.serving();
-        serving.may_miss_clients = self.tap.is_some();
+        serving.may_miss_clients = self.tap.is_some()
+            && (!self.given_up.is_empty() || self.quiet_at.is_some_and(|at| now - at < WATCH_TIME));
         serving.inbound.note_clients(inner, are_lost, &dropped);
+        self.has_failing_clients = !unanswered.is_empty();
+        self.follow_unproven((inner, config), &mut serving, (&succeeded, &dropped), now);
         let strays = serving.attempts.strays();
         for listener in strays.iter().map(|it| it.listener).collect::<BTreeSet<_>>() {
             let group = self.group_of(config, listener).cloned();
@@ -138,6 +160,55 @@ impl Watcher {
         }
     }
 
+    /// Notes which listeners clients have reached, and warns of those that they fail at.
+    fn follow_unproven(
+        &mut self,
+        (inner, config): (&Inner, &Config),
+        serving: &mut Serving,
+        (succeeded, dropped): (&[Syn], &BTreeSet<SocketAddr>),
+        now: Instant,
+    ) {
+        let nodes: BTreeSet<_> =
+            config.nodes.iter().flat_map(|it| it.spec.own_addresses()).map(|it| it.1).collect();
+        let floating = || config.traffic_groups.iter().flat_map(|it| &it.spec.addresses);
+        let is_client = |ip: IpAddr| !nodes.contains(&ip) && floating().all(|it| it.address != ip);
+        let mut reached: BTreeSet<_> =
+            succeeded.iter().filter(|it| is_client(it.client.ip())).map(|it| it.listener).collect();
+        // A browser that is redirected to a closed port has just been served, but by another virtual server.
+        if reached.iter().any(|it| !self.unproven.is_proven(*it)) {
+            let totals = inner.view.accepted_totals();
+            let used = config.virtual_servers.iter().filter(|it| totals.get(&it.name) > Some(&0));
+            let used = Listeners::of(used.map(|it| &it.spec));
+            reached.retain(|it| used.has(*it));
+        }
+        serving.attempts.suspect(dropped, &reached);
+        let (tried, mut unproven) =
+            (serving.attempts.tried_in_vain(is_client, now), std::mem::take(&mut self.unproven));
+        let is_own = |it| {
+            self.listeners.1.has(it)
+                && self.group_of(config, it).is_some_and(|it| self.groups.contains(it))
+        };
+        unproven.observe([&reached, &tried], is_own, now);
+        let blocked = unproven.blocked(serving.inbound.untestable());
+        self.unproven = unproven;
+        serving.blocked.clear();
+        for server in config.virtual_servers.iter().filter(|_| !blocked.is_empty()) {
+            let own = Listeners::of([&server.spec]);
+            let addresses: Vec<_> =
+                blocked.iter().filter(|it| own.has(**it)).map(ToString::to_string).collect();
+            let (virtual_server, node) = (server.name.clone(), inner.node_name.clone());
+            let warning = (!addresses.is_empty()).then_some(HaProblem::ListenersBlocked {
+                virtual_server,
+                node,
+                addresses,
+            });
+            serving.blocked.extend(warning.map(Diagnostic::from));
+        }
+        if self.has_failing_clients || !blocked.is_empty() {
+            self.quiet_at = Some(now);
+        }
+    }
+
     /// The listeners whose responses do not reach new clients, unless a known loss of large packets explains that.
     async fn stalled_listeners(
         &mut self,
@@ -150,10 +221,10 @@ impl Watcher {
             return BTreeSet::new();
         }
         let mut found = self.stalls.look(now).await;
-        let own = if found.is_empty() { Listeners::default() } else { Listeners::all(config) };
         let serving = inner.serving();
         found.retain(|it| {
-            own.has(it.local) && serving.attempts.was_served_within(it.remote.ip(), NEW_TIME, now)
+            self.listeners.1.has(it.local)
+                && serving.attempts.was_served_within(it.remote.ip(), NEW_TIME, now)
         });
         let failing = self.stalls.judge(&found, now);
         let is_explained = serving.paths.losing(true).next().is_some();
@@ -188,8 +259,11 @@ impl Watcher {
         if is_new || knows_any && (bytes <= usual * QUIET_SHARE || current <= usual * LOW_SHARE) {
             self.quiet_at = Some(now);
         }
-        let watches = !self.given_up.is_empty()
-            || !self.groups.is_empty() && self.quiet_at.is_some_and(|at| now - at < WATCH_TIME);
+        // Without any traffic, watching costs nothing.
+        let has_cause = self.quiet_at.is_some_and(|at| now - at < WATCH_TIME)
+            || self.listener_added_at.is_some_and(|at| now - at < NEW_LISTENER_TIME)
+            || current < 1.0;
+        let watches = !self.given_up.is_empty() || !self.groups.is_empty() && has_cause;
         if watches != self.tap.is_some() {
             let old = self.tap.take();
             let change = move || old.is_none().then(SynTap::open)?.ok();

@@ -5,7 +5,7 @@
 //! before, and clients do not contradict it. Otherwise it is at most a warning.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -22,12 +22,10 @@ use crate::Inner;
 use crate::engine::Command;
 use crate::kernel::accepts_syn;
 
-mod blocked;
 mod clients;
 mod own_routes;
 mod stored;
 
-use blocked::Blocked;
 use clients::Clients;
 
 /// Path below `/peer/v1/`.
@@ -74,7 +72,8 @@ struct Server {
     /// The node that ran the last test.
     tested_by: String,
     clients: Clients,
-    blocked: Blocked,
+    /// The tests in a row that a listener has failed which has never passed.
+    untestable_count: u32,
 }
 
 impl Server {
@@ -85,10 +84,6 @@ impl Server {
     fn unreached(&self) -> impl Iterator<Item = SocketAddr> {
         let all = self.failures.iter();
         all.filter(|it| *it.1 >= Some(FALL_COUNT) || self.dropped.contains(it.0)).map(|it| *it.0)
-    }
-
-    fn never_passed(&self) -> impl Iterator<Item = &SocketAddr> {
-        self.failures.iter().filter(|it| it.1.is_none()).map(|it| it.0)
     }
 
     /// Takes in a test. Returns whether clients get through although the other node does not.
@@ -110,6 +105,9 @@ impl Server {
             };
         }
         self.is_unproven &= self.is_suspect();
+        let has_untestable = self.failures.values().any(Option::is_none);
+        self.untestable_count =
+            if has_untestable { self.untestable_count.saturating_add(1) } else { 0 };
         has_clients && !self.failures.keys().any(|it| passed.contains(it))
     }
 
@@ -179,6 +177,12 @@ impl Inbound {
         all.filter(|it| it.1.is_some()).map(|it| *it.0)
     }
 
+    /// The listeners that keep failing their test, and have never passed it.
+    pub(super) fn untestable(&self) -> BTreeSet<SocketAddr> {
+        let servers = self.servers.values().filter(|it| it.untestable_count >= FALL_COUNT);
+        servers.flat_map(|it| &it.failures).filter(|it| it.1.is_none()).map(|it| *it.0).collect()
+    }
+
     /// Makes failures of these listeners count, although this process has not seen them pass.
     pub(super) fn assume_passed(&mut self, (index, config): (u64, &Config), passed: &[SocketAddr]) {
         self.follow(index, config);
@@ -228,7 +232,7 @@ impl Inbound {
                 due.push((!server.is_suspect(), server.tested_at, key));
                 continue;
             }
-            server.blocked.pause();
+            server.untestable_count = 0;
             let failures = server.failures.values_mut().flatten();
             failures.filter(|it| **it < FALL_COUNT).for_each(|it| *it = 0);
             server.is_current = owns(&key.0) && server.is_suspect();
@@ -254,7 +258,7 @@ impl Inbound {
                 let fault = groups.entry(group).or_default();
                 fault.virtual_servers.push(name.clone());
                 fault.addresses.extend(server.unreached().map(|it| it.to_string()));
-                if server.dropped.is_empty() {
+                if server.dropped.is_empty() && !server.tested_by.is_empty() {
                     fault.tested_by = Some(&server.tested_by);
                 }
             }
@@ -273,25 +277,6 @@ impl Inbound {
             HaProblem::ClientsCutOff { group, virtual_servers, sites, pools, causes }.into()
         });
         problems.collect()
-    }
-
-    /// One warning for each group that this node owns, and that has listeners which have never passed.
-    pub(super) fn warnings(&self, inner: &Inner) -> Vec<Diagnostic> {
-        // A firewall that blocks only the other nodes probably does so on the ports without clients too.
-        if self.servers.values().any(|it| it.blocked.admits_clients()) {
-            return Vec::new();
-        }
-        let mut groups = BTreeMap::<_, (&String, Vec<String>)>::new();
-        for ((group, _), server) in self.servers.iter().filter(|it| it.1.blocked.is_confirmed()) {
-            let (_, addresses) = groups.entry(group).or_insert((&server.tested_by, Vec::new()));
-            addresses.extend(server.never_passed().map(ToString::to_string));
-        }
-        groups.retain(|group, (_, addresses)| !addresses.is_empty() && owns(inner, group));
-        let warnings = groups.into_iter().map(|(group, (other, addresses))| {
-            let (group, node, other) = (group.clone(), inner.node_name.clone(), other.clone());
-            HaProblem::ListenersBlocked { group, node, other, addresses }.into()
-        });
-        warnings.collect()
     }
 
     /// The groups that another node should own. Either this node had unreachable listeners when it last owned the group,
@@ -330,12 +315,6 @@ fn of_owner(tested_by: Option<&str>, addresses: Vec<String>) -> Hindrance {
 
 fn owns(inner: &Inner, group: &str) -> bool {
     inner.state_of(group) == Some(State::Active)
-}
-
-fn own_addresses(inner: &Inner) -> BTreeSet<IpAddr> {
-    let published = inner.published.load();
-    let held = published.groups.iter().flat_map(|it| it.held.iter().copied());
-    held.chain(published.devices.iter().flat_map(|it| &it.addresses).map(|it| it.address)).collect()
 }
 
 /// Has this node's listeners tested until it stops.
@@ -390,18 +369,15 @@ async fn test(inner: &Inner) -> Option<()> {
         peers.call::<_, Option<BTreeSet<SocketAddr>>>(other, CONNECTS, &listeners, ASK_TIMEOUT);
     let passed = attached.stop.run_until_cancelled(call).await?.ok()??;
     let (accepted, tested_by) = (inner.view.accepted_totals(), inner.named(other));
-    let own = own_addresses(inner);
     let mut serving = inner.serving();
-    let has_remote_clients = serving.attempts.knows_other_than(&own);
     let mut is_shut_out = false;
     for key in due {
         let Some(server) = serving.inbound.servers.get_mut(&key) else { continue };
-        let accepted_total = accepted.get(&key.1).copied().unwrap_or_default();
-        is_shut_out |= server.finish(&passed, accepted_total, Instant::now());
-        let has_failed = server.never_passed().next().is_some();
-        let has_any_passed = server.failures.keys().any(|it| passed.contains(it));
-        let test = blocked::Test { has_failed, has_any_passed, accepted_total, has_remote_clients };
-        server.blocked.finish(test);
+        is_shut_out |= server.finish(
+            &passed,
+            accepted.get(&key.1).copied().unwrap_or_default(),
+            Instant::now(),
+        );
         (server.tested_at, server.tested_by) = (Some(Instant::now()), tested_by.clone());
     }
     // The same rule probably keeps that node from the virtual servers that have no clients just now.
@@ -426,8 +402,10 @@ pub(crate) async fn respond(
         config.vrrp_groups().flat_map(|it| &it.spec.addresses).map(|it| it.address).collect();
     // Around a failover, this node may have the address too, and then connects to itself.
     let is_local = || {
-        let own = own_addresses(&inner);
-        listeners.iter().any(|it| own.contains(&it.ip()))
+        let published = inner.published.load();
+        let held = published.groups.iter().flat_map(|it| it.held.iter().copied());
+        let assigned = published.devices.iter().flat_map(|it| &it.addresses).map(|it| it.address);
+        held.chain(assigned).any(|address| listeners.iter().any(|it| it.ip() == address))
     };
     let was_local = is_local();
     let tests = listeners

@@ -68,7 +68,7 @@ impl Exchange<'_> {
                 }
             };
             if let Some(head) = &request.head {
-                chosen.follow_host(head);
+                chosen.follow_host(head, session.server.site.as_ref());
             }
             self.record.attempt_begins(session, request.head.as_deref_mut());
             let chosen = self.record.chosen.insert(chosen).clone();

@@ -13,7 +13,7 @@ use ballast_http::RequestHead;
 use ballast_model::{MemberProtocol, MemberWebSockets, PoolSetting};
 use ballast_telemetry::{FailureReason, PoolCounters, PoolShard};
 use ballast_tls::{Alpn, DnsName, MemberTls, Security};
-use ballast_virtual_servers::member_tls;
+use ballast_virtual_servers::{Site, member_tls};
 use ballast_workers::WorkerContext;
 use rustls::ClientConfig;
 
@@ -89,12 +89,14 @@ impl Chosen {
             && self.server_name() == other.server_name()
     }
 
-    /// Restricts the request to connections for its host, if the TLS server name follows the host.
+    /// Restricts the request to connections for its host or its site, if the TLS server name depends on either.
     #[inline]
-    pub(crate) fn follow_host(&mut self, head: &RequestHead) {
+    pub(crate) fn follow_host(&mut self, head: &RequestHead, site: Option<&Site>) {
         let Some(by_name) = &self.at.by_name else { return };
         let tls = Security::of(self.at.pool.attachment()).tls();
-        let name = tls.and_then(|tls| tls.name_for_host(head.authority()));
+        let name = tls.and_then(|tls| {
+            tls.name_for_host(head.authority()).or_else(|| tls.name_for_site(site?.name()))
+        });
         self.named = name.map(|name| by_name.get(name));
     }
 
@@ -105,7 +107,9 @@ impl Chosen {
 
     /// Whether the client's host may have caused the failure. Clients must not be able to get a member ejected.
     pub(crate) fn may_blame_host(&self, reason: FailureReason) -> bool {
-        self.named.is_some() && member_tls::depends_on_name(reason)
+        self.named.is_some()
+            && member_tls::depends_on_name(reason)
+            && !Security::of(self.at.pool.attachment()).tls().is_some_and(|it| it.is_mesh())
     }
 
     /// Takes an idle connection. For HTTP/1, also returns its idle time in ms; see [`IdleConnections::take`].
@@ -266,7 +270,7 @@ pub(super) fn fit_members(
             idle: before.map(|at| at.idle.take()).unwrap_or_default().into(),
             client_config: before.map(|at| at.client_config.take()).unwrap_or_default().into(),
             http2: before.map(|at| Rc::clone(&at.http2)).unwrap_or_default(),
-            by_name: tls.is_some_and(|tls| tls.follows_host()).then(by_name),
+            by_name: tls.is_some_and(|tls| tls.has_several_names()).then(by_name),
             counters: Counters {
                 pool: Arc::clone(counters.shard(worker)),
                 member: has_own.then(|| Arc::clone(counters.member(&member.name).shard(worker))),

@@ -169,7 +169,7 @@ async fn send(
     let chosen = pool.choose(context, wanted, &[]);
     let (mut chosen, in_flight) =
         chosen.map_err(|_| io::Error::from(io::ErrorKind::NotConnected))?;
-    chosen.follow_host(&copy.head);
+    chosen.follow_host(&copy.head, None);
     let is_hosts_fault = Cell::new(false);
     let exchanged = async {
         let (clock, tcp_us, is_crowded) = (&*context.clock, &Cell::default(), &Cell::default());

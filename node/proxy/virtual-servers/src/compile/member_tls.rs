@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 use ballast_balance::PoolRegistry;
-use ballast_mesh::Credentials;
+use ballast_mesh::{Credentials, server_name};
 use ballast_model::{Config, PoolSpec, PoolTls, Resource};
 use ballast_tls::{MemberTls, MemberTlsError, Security, SystemRoots};
 
@@ -21,9 +21,12 @@ pub(super) struct MemberTlsStore {
     system: SystemRoots,
     /// This process's identity in the mesh. Renewing it changes nothing here, so connections stay open.
     pub(super) credentials: Arc<Credentials>,
-    /// For the pools of mesh services, by pool: the service, and the mTLS that expects its identity.
-    meshed: BTreeMap<String, (String, Arc<Security>)>,
+    /// For the pools of mesh services, by pool: the identities on both sides, and the mTLS for them.
+    meshed: BTreeMap<String, (Identities, Arc<Security>)>,
 }
+
+/// The service that a pool's workloads must be, and the sites that call with an identity of their own.
+type Identities = (String, Vec<String>);
 
 #[derive(Debug)]
 struct Made {
@@ -72,12 +75,20 @@ impl MemberTlsStore {
         }
         let mut previous = std::mem::take(&mut self.meshed);
         for service in config.mesh_services.iter() {
+            let name = service.spec.port_of.as_ref().unwrap_or(&service.name);
+            let sites = service.spec.named_sites().into_iter().map(str::to_owned);
+            let identities: Identities = (name.clone(), sites.collect());
             for pool in &service.spec.pools {
-                let kept = previous.remove(pool).filter(|(name, _)| *name == service.name);
+                let kept = previous.remove(pool).filter(|it| it.0 == identities);
                 let (is_new, was_compiled) = (kept.is_none(), just_compiled.contains(pool));
-                let (name, security) = kept.unwrap_or_else(|| {
-                    let tls = MemberTls::for_mesh(self.credentials.client_config(&service.name));
-                    (service.name.clone(), Arc::new(Security::Tls(Arc::new(tls))))
+                let security = kept.map(|it| it.1).unwrap_or_else(|| {
+                    let sites = identities
+                        .1
+                        .iter()
+                        .filter_map(|it| Some((it.clone(), server_name::of_site(it)?)));
+                    let tls =
+                        MemberTls::for_mesh(self.credentials.client_config(name), sites.collect());
+                    Arc::new(Security::Tls(Arc::new(tls)))
                 });
                 if is_new || was_compiled {
                     registry.attach(pool, Arc::<Security>::clone(&security));
@@ -85,7 +96,7 @@ impl MemberTlsStore {
                 if is_new && !was_compiled {
                     compiled.push(pool.clone());
                 }
-                self.meshed.insert(pool.clone(), (name, security));
+                self.meshed.insert(pool.clone(), (identities.clone(), security));
             }
         }
     }

@@ -16,7 +16,7 @@ impl Compiler {
         server: &Resource<VirtualServerSpec>,
         compiled: &mut Compiled,
     ) -> Result<(), String> {
-        if !server.spec.protocol.ends_tls() || server.uid == Gate::VIRTUAL_SERVER {
+        if !server.spec.protocol.ends_tls() || server.uid.starts_with(Gate::VIRTUAL_SERVER) {
             return Ok(());
         }
         let mut usable: Vec<Arc<Certificate>> = Vec::new();

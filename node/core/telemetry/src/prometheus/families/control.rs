@@ -99,6 +99,8 @@ families! {
         MESH_SIDECARS_CONNECTED = Gauge "ballast_mesh_sidecars_connected" ["service"];
         /// When the first certificate of those sidecars expires, as a Unix timestamp.
         MESH_CERTIFICATE_EXPIRY = Gauge "ballast_mesh_certificate_expiry_timestamp_seconds" ["service"];
+        /// When the mesh's CA expires, as a Unix timestamp. During a rotation, it is the new CA.
+        MESH_CA_EXPIRY = Gauge "ballast_mesh_ca_expiry_timestamp_seconds" [];
         /// Requests or TCP connections from `caller` to `service`, as reported to this node. Sum over all nodes.
         MESH_CALLS_TOTAL = Counter "ballast_mesh_calls_total" ["service", "caller"];
         /// Calls that got a 5xx status or a gRPC server error, or that reached no workload.

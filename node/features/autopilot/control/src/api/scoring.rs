@@ -166,7 +166,7 @@ async fn verify(app: &App, entry: &Entry, change: u64) -> Option<Prediction> {
     let body = if state == PredictionState::Confirmed {
         CommandBody::Confirm { change }
     } else {
-        CommandBody::Undo { change }
+        app.snapshot().state.undo_command(change, None)
     };
     propose(app, body, &reason).await?;
     match state {

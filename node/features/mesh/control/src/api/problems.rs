@@ -8,8 +8,9 @@ use ballast_clock::now_ms;
 use ballast_mesh::WINDOW_S;
 use ballast_model::diagnostic::MeshProblem;
 use ballast_model::mesh::{MeshStatus, WorkloadState, WorkloadStatus};
+use ballast_model::spec::mesh_service::is_ingress;
 use ballast_model::status::NodeReport;
-use ballast_model::{Action, Config, Diagnostic, INGRESS, MeshServiceSpec, State};
+use ballast_model::{Action, Config, Diagnostic, MeshServiceSpec, State};
 
 use super::status;
 
@@ -17,6 +18,8 @@ use super::status;
 const LISTED_MAX_COUNT: usize = 20;
 /// How long a workload that has died is a problem, unless it is drained, in ms.
 const DEAD_LISTED_MS: u64 = 3_600_000;
+/// How long before the CA expires that is a problem.
+const CA_WARNING_DAYS: u64 = 30;
 /// Fewer errors than this in the window are not a problem, whatever their share.
 const ERROR_MIN_COUNT: f64 = 3.0;
 
@@ -33,18 +36,36 @@ pub(crate) async fn problems(app: &App, state: &State, nodes: &[NodeReport]) -> 
             error: report.as_ref()?.error.clone()?,
         })
     });
-    let faults = not_listening.chain(of_workloads(&status)).collect();
-    let [causes, faults] = [outages(&state.config, &status), faults]
+    let of_cas =
+        super::authorities(app, &state.config).ok().flatten().into_iter().flat_map(|authorities| {
+            let left_days =
+                authorities.newest().expires_s().saturating_sub(now_ms() / 1_000) / 86_400;
+            let expiring = MeshProblem::CaExpiring { mesh: mesh.name.clone(), left_days };
+            let rotating = super::ca::rotation(state, &reports, &authorities).map(|it| {
+                MeshProblem::CaRotating {
+                    mesh: mesh.name.clone(),
+                    waiting: it.obstacles().take(LISTED_MAX_COUNT).cloned().collect(),
+                }
+            });
+            rotating.into_iter().chain((left_days < CA_WARNING_DAYS).then_some(expiring))
+        });
+    let faults = not_listening.chain(of_cas).chain(of_workloads(&status)).collect();
+    let [causes, faults] = [outages(state, &status), faults]
         .map(|it: Vec<_>| it.into_iter().take(LISTED_MAX_COUNT).map(Diagnostic::from).collect());
     Problems { causes, faults, ..Problems::default() }
 }
 
-fn outages(config: &Config, status: &MeshStatus) -> Vec<MeshProblem> {
+fn outages(state: &State, status: &MeshStatus) -> Vec<MeshProblem> {
+    let config = &state.config;
     let running: BTreeSet<_> =
         status.services.iter().filter(|it| it.running_count > 0).map(|it| &it.name).collect();
     let healthy =
         status.workloads.iter().filter(|it| it.state == WorkloadState::Healthy && !it.drained);
-    let served: BTreeSet<_> = healthy.filter_map(|it| it.pool.as_ref()).collect();
+    let healthy: BTreeSet<_> = healthy.map(|it| (&it.service, &it.name)).collect();
+    let workloads =
+        state.mesh.workloads.values().filter(|it| healthy.contains(&(&it.service, &it.name)));
+    let served: BTreeSet<_> =
+        workloads.flat_map(|it| it.memberships(config)).map(|it| it.pool).collect();
     let called: BTreeSet<_> =
         status.edges.iter().filter(|it| running.contains(&it.from)).map(|it| &it.to).collect();
     let (mut problems, mut explained) = (Vec::new(), BTreeSet::new());
@@ -65,7 +86,7 @@ fn outages(config: &Config, status: &MeshStatus) -> Vec<MeshProblem> {
     for edge in &status.edges {
         let (service, caller) = (edge.to.clone(), edge.from.clone());
         // Any client can make ingress ask for a path that is not allowed. A missing rule is a problem of the virtual server.
-        if denied.contains(&(&edge.from, &edge.to)) && edge.from != INGRESS {
+        if denied.contains(&(&edge.from, &edge.to)) && !is_ingress(&edge.from) {
             problems.push(MeshProblem::CallsDenied { service, caller });
         } else if edge.errors_per_s * WINDOW_S as f64 >= ERROR_MIN_COUNT
             && edge.errors_per_s >= edge.calls_per_s / 10.0

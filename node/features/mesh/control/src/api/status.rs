@@ -12,7 +12,8 @@ use ballast_mesh::{Counts, EdgeReport, WINDOW_S, rules};
 use ballast_model::mesh::{
     DeniedCall, MeshEdge, MeshServiceStatus, MeshStatus, WorkloadState, spiffe_id,
 };
-use ballast_model::{Config, INGRESS, MeshAuthorization, NodeRole, NodeSpec, Resource, State};
+use ballast_model::spec::mesh_service::{SITE_CALLER, is_ingress};
+use ballast_model::{Config, MeshAuthorization, NodeRole, NodeSpec, Resource, State};
 use futures_util::future::join_all;
 
 use crate::ServiceMesh;
@@ -22,27 +23,44 @@ const PEER_TIMEOUT: Duration = Duration::from_millis(1_500);
 const DENIED_MAX_COUNT: usize = 500;
 
 /// The traffic nodes, each with its report if it has responded.
-pub(super) type Reports<'a> = Vec<(&'a Resource<NodeSpec>, Option<NodeReport>)>;
+pub(crate) type Reports<'a> = Vec<(&'a Resource<NodeSpec>, Option<NodeReport>)>;
 
 /// `GET /mesh`.
 pub(super) async fn show(call: &Call) -> Answer {
     let snapshot = call.app.snapshot();
     let config = &snapshot.state.config;
-    let Some(authority) = super::authority(&call.app, config)? else {
+    let Some(authorities) = super::authorities(&call.app, config)? else {
         return failure::json(StatusCode::OK, &MeshStatus::default());
     };
-    let mut status = combine(&snapshot.state, &reports(&call.app, config, |_| false).await);
-    (status.ca_pem, status.ca_fingerprint) =
-        (authority.certificate_pem().to_owned(), authority.fingerprint());
+    let (reports, newest) = (reports(&call.app, config, |_| false).await, authorities.newest());
+    let mut status = MeshStatus {
+        ca_pem: newest.certificate_pem().to_owned(),
+        ca_fingerprint: newest.fingerprint(),
+        ca_expires_at_ms: newest.expires_s().saturating_mul(1_000),
+        ca_rotation: super::ca::rotation(&snapshot.state, &reports, &authorities),
+        ..combine(&snapshot.state, &reports)
+    };
     // A team sees who calls its services and whom they call, because it needs those names for its rules.
     let sees = |name: &str| {
+        let site = name.strip_prefix(SITE_CALLER).and_then(|it| config.sites.get(it));
         call.scope().is_unlimited()
+            || site.is_some_and(|it| call.scope().owns(&it.labels))
             || config.mesh_services.get(name).is_some_and(|it| call.scope().sees(&it.labels))
     };
     status.services.retain(|it| sees(&it.name));
     status.workloads.retain(|it| sees(&it.service));
     status.edges.retain(|it| sees(&it.from) || sees(&it.to));
     status.denied.retain(|it| sees(&it.from) || sees(&it.to));
+    if let Some(it) = &mut status.ca_rotation {
+        for names in [
+            &mut it.waiting_workloads,
+            &mut it.stopped_workloads,
+            &mut it.pinned_workloads,
+            &mut it.old_tokens,
+        ] {
+            names.retain(|it| it.split_once('/').is_some_and(|(service, _)| sees(service)));
+        }
+    }
     status.denied.truncate(DENIED_MAX_COUNT);
     failure::json(StatusCode::OK, &status)
 }
@@ -71,16 +89,21 @@ pub(super) fn combine(state: &State, reports: &Reports<'_>) -> MeshStatus {
     let workloads = super::workloads::statuses(state, reports);
     let mut counts = BTreeMap::<&str, (usize, usize)>::new();
     for workload in &workloads {
-        let (healthy, running) = counts.entry(&workload.service).or_default();
-        *healthy += usize::from(workload.state == WorkloadState::Healthy && !workload.drained);
-        *running += usize::from(workload.state.is_running());
+        counts.entry(&workload.service).or_default().1 += usize::from(workload.state.is_running());
+        if workload.state == WorkloadState::Healthy && !workload.drained {
+            for service in workload.ports.iter().chain([&workload.service]) {
+                counts.entry(service).or_default().0 += 1;
+            }
+        }
     }
     let services = state.config.mesh_services.iter().map(|service| {
-        let (healthy_count, running_count) =
-            counts.get(service.name.as_str()).copied().unwrap_or_default();
+        let count_of = |name: &str| counts.get(name).copied().unwrap_or_default();
+        let identity = service.spec.port_of.as_ref().unwrap_or(&service.name);
+        let (healthy_count, running_count) = (count_of(&service.name).0, count_of(identity).1);
         MeshServiceStatus {
             name: service.name.clone(),
-            spiffe_id: spiffe_id(trust_domain.as_deref().unwrap_or_default(), &service.name),
+            spiffe_id: spiffe_id(trust_domain.as_deref().unwrap_or_default(), identity),
+            port_of: service.spec.port_of.clone(),
             protocol: service.spec.protocol,
             authorization: service.spec.authorization,
             healthy_count,
@@ -124,8 +147,9 @@ fn servers(reports: &Reports<'_>) -> Vec<String> {
 fn edges(config: &Config, traffic: &[&EdgeReport]) -> Vec<MeshEdge> {
     let mut sums = BTreeMap::<(&str, &str), Counts>::new();
     for service in config.mesh_services.iter() {
-        if service.spec.allow.iter().any(|rule| rule.applies_to(INGRESS)) {
-            sums.insert((INGRESS, &service.name), Counts::default());
+        let callers = service.spec.allow.iter().flat_map(|rule| &rule.from);
+        for caller in callers.filter(|it| is_ingress(it)) {
+            sums.insert((caller, &service.name), Counts::default());
         }
         sums.extend(
             service

@@ -64,6 +64,8 @@ pub(super) fn statuses(state: &State, reports: &Reports<'_>) -> Vec<WorkloadStat
                 },
                 since_ms: workload.since_ms,
                 drained: workload.drained,
+                standby: registration.standby,
+                ports: registration.ports.keys().cloned().collect(),
                 node: sidecar.map(|(node, ..)| (*node).clone()),
                 version: own.map(|it| it.version.clone()),
                 certificate_expires_at_ms: (expires_s > 0).then(|| expires_s.saturating_mul(1_000)),

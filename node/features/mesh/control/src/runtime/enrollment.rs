@@ -73,8 +73,9 @@ async fn enroll(
     }
     let id = WorkloadId::random();
     let lifetime_s = config.mesh().map_or(0, |mesh| mesh.spec.certificate_lifetime_s.into());
-    let authority = server.traffic.mesh.authority(config).map_err(unavailable)?;
-    let chain_pem = authority
+    let authorities = server.traffic.mesh.authorities(config).map_err(unavailable)?;
+    let chain_pem = authorities
+        .issuing()
         .issue((&service, &name, id), &request.request_pem, since_epoch().as_secs(), lifetime_s)
         .map_err(invalid)?;
     let change = MeshChange::Enroll {

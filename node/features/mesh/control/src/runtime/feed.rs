@@ -3,8 +3,9 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use ballast_mesh::Authorities;
 use ballast_mesh::protocol::{self, FromNode};
-use ballast_model::mesh::{SidecarConfig, Workload};
+use ballast_model::mesh::{MeshCas, SidecarConfig, Workload};
 use ballast_model::{AdminState, Config, Resource, Sealed, Snapshot};
 use ballast_raft_store::{ClusterKey, Store};
 use base64::Engine as _;
@@ -19,6 +20,7 @@ pub(super) struct Feed {
     /// The encoded [`FromNode::Revoked`].
     pub(super) revoked: Arc<[u8]>,
     resolved: Config,
+    cas: Option<MeshCas>,
     by_service: Mutex<HashMap<String, Option<Arc<[u8]>>>>,
 }
 
@@ -29,7 +31,10 @@ impl Feeds {
         latest.take_if(|feed| !Arc::ptr_eq(&feed.snapshot, &snapshot));
         Arc::clone(latest.get_or_insert_with(|| {
             let revoked = FromNode::Revoked(snapshot.state.mesh.revoked().cloned().collect());
+            let rotated = snapshot.state.config.mesh().filter(|it| it.spec.ca_generation > 0);
+            let open = |sealed: &Sealed| store.keys().open(sealed).ok();
             Arc::new(Feed {
+                cas: rotated.and_then(|it| Authorities::of(&it.spec, open).ok()?.published()),
                 revoked: protocol::encode(&revoked).into(),
                 resolved: snapshot.state.config_with_workloads(),
                 snapshot,
@@ -46,6 +51,7 @@ impl Feed {
         let encode = || {
             let mut config =
                 SidecarConfig::of(service, &self.snapshot.state.config, &self.resolved)?;
+            config.cas.clone_from(&self.cas);
             decrypt_passwords(&mut config.resources, keys);
             Some(protocol::encode(&FromNode::Configuration(Box::new(config))).into())
         };

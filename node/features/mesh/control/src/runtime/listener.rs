@@ -9,8 +9,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ballast_mesh::Identity;
-use ballast_mesh::protocol::SILENCE_LIMIT;
-use ballast_model::{Config, INGRESS};
+use ballast_mesh::protocol::{
+    Channel, ENROLLMENT_MAX_BYTES, FromNode, FromSidecar, Refusal, SILENCE_LIMIT,
+};
+use ballast_model::Config;
 use ballast_net::{Limits, Listener};
 use ballast_raft_store::Store;
 use futures_util::FutureExt;
@@ -19,6 +21,7 @@ use tokio::net::{TcpSocket, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
+use tokio_rustls::server::TlsStream;
 use tokio_util::sync::CancellationToken;
 
 use super::feed::Feeds;
@@ -51,10 +54,9 @@ pub(crate) async fn serve(store: Store, traffic: Arc<TrafficNode>, stop: Cancell
         if stop.run_until_cancelled(has_mesh).await != Some(true) {
             return;
         }
+        let [oldest, newest] = &traffic.mesh.control_plane;
         let server = Server {
-            acceptor: TlsAcceptor::from(Arc::new(
-                traffic.mesh.control_plane.control_server_config(),
-            )),
+            acceptor: TlsAcceptor::from(Arc::new(oldest.control_server_config(newest))),
             store: store.clone(),
             traffic: Arc::clone(&traffic),
             feeds: Feeds::default(),
@@ -122,7 +124,7 @@ fn bind(server: &Server, config: &Config, listeners: &mut BTreeMap<SocketAddr, L
         tracing::warn!(error, "cannot accept sidecars");
     }
     (observed.listening, observed.error) = (listeners.keys().copied().collect(), error);
-    observed.traffic.retain(|name| name == INGRESS || config.mesh_services.get(name).is_some());
+    observed.traffic.retain(|name| config.is_mesh_caller(name));
 }
 
 fn listen(address: SocketAddr) -> io::Result<Listener> {
@@ -144,6 +146,9 @@ async fn serve_connection(server: Arc<Server>, stream: TcpStream, peer: SocketAd
     let served = async {
         stream.set_nodelay(true)?;
         let stream = timeout(SILENCE_LIMIT, server.acceptor.accept(stream)).await??;
+        if stream.get_ref().1.server_name().is_none() && has_switched(&server) {
+            return refuse_old_sidecar(stream).await;
+        }
         let leaf = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
         match leaf.and_then(|leaf| Identity::of(leaf)) {
             Some(identity) => session::serve(&server, stream, &identity, anonymous).await,
@@ -153,4 +158,17 @@ async fn serve_connection(server: Arc<Server>, stream: TcpStream, peer: SocketAd
     if let Err(error) = served.await {
         tracing::debug!(%peer, %error, "a sidecar's connection ended");
     }
+}
+
+fn has_switched(server: &Server) -> bool {
+    let authorities = server.traffic.mesh.authorities(&server.store.snapshot().state.config);
+    authorities.is_ok_and(|it| it.has_switched())
+}
+
+/// A sidecar that names no CA in its handshake trusts only one, so it would reject callers that have the other.
+async fn refuse_old_sidecar(stream: TlsStream<TcpStream>) -> io::Result<()> {
+    let mut channel = Channel::new(stream, ENROLLMENT_MAX_BYTES, SILENCE_LIMIT);
+    let _first = timeout(SILENCE_LIMIT, channel.receive::<FromSidecar>()).await??;
+    let reason = "the mesh's CA is being rotated, which this sidecar does not support; upgrade it";
+    channel.send(&FromNode::Refused(Refusal::Unavailable, reason.to_owned())).await
 }

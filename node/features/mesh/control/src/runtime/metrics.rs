@@ -17,11 +17,15 @@ pub(crate) fn write(metrics: &mut Metrics, mesh: &Mesh, state: &State) {
         *counts.entry((workload.service.as_str(), workload.state().as_str())).or_default() += 1;
     }
     let mut family = metrics.family(families::MESH_WORKLOADS);
-    for service in state.config.mesh_services.iter() {
+    for service in state.config.mesh_services.iter().filter(|it| it.spec.port_of.is_none()) {
         for state in WorkloadState::ALL.map(WorkloadState::as_str) {
             let count = counts.get(&(service.name.as_str(), state)).unwrap_or(&0);
             family.sample(&[("service", &service.name), ("state", state)], count);
         }
+    }
+    let mut family = metrics.family(families::MESH_CA_EXPIRY);
+    if let Ok(authorities) = mesh.authorities(&state.config) {
+        family.sample(&[], authorities.newest().expires_s());
     }
     let observed = mesh.observed();
     let mut sidecars = BTreeMap::new();

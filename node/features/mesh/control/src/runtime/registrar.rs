@@ -45,16 +45,21 @@ pub(crate) async fn run(store: Store, traffic: Arc<TrafficNode>, stop: Cancellat
 }
 
 fn outdated(mesh: &Mesh, state: &State) -> BTreeMap<String, Registration> {
-    let observed = mesh.observed();
+    let (observed, knows_all) = (mesh.observed(), state.keeps_workload_details());
     let outdated = observed.sidecars.iter().filter_map(|(id, sidecar)| {
         let (stored, status) = (&state.mesh.workloads.get(id)?.registration, &sidecar.status);
+        // An older node would send it calls like any other workload, so it joins no pool until all are upgraded.
+        let is_held = status.standby && !knows_all;
         let wanted = Registration {
             session: sidecar.session,
             state: status.state?,
-            pool: status.pool.clone(),
+            pool: status.pool.clone().filter(|_| !is_held),
             address: status.address,
             certificate_expires_s: sidecar.certificate_expires_s,
             fault: None,
+            standby: status.standby && !is_held,
+            ports: if knows_all { status.ports.clone() } else { BTreeMap::new() },
+            ca_generation: status.ca_generation.filter(|_| knows_all),
         };
         let is_outdated = *stored != wanted
             && stored.session <= wanted.session

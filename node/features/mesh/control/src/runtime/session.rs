@@ -12,9 +12,9 @@ use ballast_mesh::protocol::{
     SILENCE_LIMIT, SidecarStatus,
 };
 use ballast_mesh::{Identity, WorkloadId};
+use ballast_model::State;
 use ballast_model::diagnostic::short;
-use ballast_model::mesh::{Workload, WorkloadState};
-use ballast_model::{INGRESS, State};
+use ballast_model::mesh::{ServedPort, Workload, WorkloadState};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep_until, timeout};
 use tokio_rustls::server::TlsStream;
@@ -198,21 +198,18 @@ impl Session<'_> {
                 self.update(|connected| {
                     connected.status.in_flight_count = Some(report.in_flight_count);
                 });
-                let is_known =
-                    |name: &str| name == INGRESS || config.mesh_services.get(name).is_some();
-                mesh.observed().traffic.add(
-                    &self.service,
-                    &report,
-                    is_known,
-                    since_epoch().as_secs(),
-                );
+                let ports = report.ports.iter().filter(|it| config.is_port_of(it.0, &self.service));
+                for (service, report) in ports.chain([(&self.service, &report)]) {
+                    let is_known = |name: &str| config.is_mesh_caller(name);
+                    mesh.observed().traffic.add(service, report, is_known, since_epoch().as_secs());
+                }
             }
             FromSidecar::Renew(request_pem) => {
                 let Ok(workload) = admit(&snapshot.state, &self.key) else { return Ok(()) };
                 let lifetime_s =
                     config.mesh().map_or(0, |mesh| mesh.spec.certificate_lifetime_s.into());
-                let authority = mesh.authority(config).map_err(io::Error::other)?;
-                let issued = authority.issue(
+                let authorities = mesh.authorities(config).map_err(io::Error::other)?;
+                let issued = authorities.issuing().issue(
                     (&self.service, &workload.name, self.id),
                     &request_pem,
                     since_epoch().as_secs(),
@@ -281,6 +278,12 @@ fn bounded(status: SidecarStatus) -> SidecarStatus {
         address: status
             .address
             .filter(|it| !it.ip().is_unspecified() && !it.ip().is_multicast() && it.port() != 0),
+        standby: status.standby,
+        ports: (status.ports.into_iter().take(protocol::PORT_MAX_COUNT))
+            .map(|(service, it)| (text(service), ServedPort { pool: text(it.pool), ..it }))
+            .collect(),
+        ca_generation: status.ca_generation,
+        pinned_ca: status.pinned_ca.map(text),
         version: text(status.version),
         health_reason: status.health_reason.map(text),
         ejected: status

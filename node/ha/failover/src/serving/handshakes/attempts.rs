@@ -1,6 +1,7 @@
 //! Matches connection attempts with the clients that were accepted. Pure.
 //!
-//! Invariant: scanners and floods count for nothing, because only clients that have completed a handshake before do.
+//! Invariant: scanners and floods count for nothing, because only clients that have completed a handshake before do. The
+//! exception is a listener at which this node has already dropped such clients.
 
 use std::collections::{BTreeSet, HashMap};
 use std::net::{IpAddr, SocketAddr};
@@ -28,6 +29,9 @@ pub(crate) struct Attempts {
     /// When each client last completed a handshake.
     served: HashMap<IpAddr, Instant>,
     open: HashMap<Syn, Attempt>,
+    /// The listeners at which this node has dropped known clients, and that no client has reached since. The node that
+    /// knew those clients may be gone when this one owns the listener again.
+    suspected: BTreeSet<SocketAddr>,
 }
 
 #[derive(Debug)]
@@ -42,8 +46,8 @@ struct Attempt {
 }
 
 impl Attempts {
-    /// Takes in what has arrived and who was accepted since the last call.
-    pub(crate) fn observe(&mut self, syns: &[Syn], accepted: &[IpAddr], now: Instant) {
+    /// Takes in what has arrived and who was accepted since the last call. Returns the attempts that have succeeded.
+    pub(crate) fn observe(&mut self, syns: &[Syn], accepted: &[IpAddr], now: Instant) -> Vec<Syn> {
         if self.served.len() + accepted.len() > CLIENT_MAX_COUNT {
             let mut times: Vec<_> = self.served.values().copied().collect();
             times.sort_unstable();
@@ -52,7 +56,7 @@ impl Attempts {
         self.served.retain(|_, at| now - *at < CLIENT_LIFE);
         self.served.extend(accepted.iter().map(|it| (*it, now)));
         for syn in syns {
-            let is_known = self.knows(syn.client.ip());
+            let is_known = self.knows(syn.client.ip()) || self.suspected.contains(&syn.listener);
             let room = if is_known { ATTEMPT_MAX_COUNT } else { ATTEMPT_MAX_COUNT / 2 };
             if let Some(attempt) = self.open.get_mut(syn) {
                 attempt.repeat_count += u32::from(attempt.last_at < now);
@@ -68,10 +72,44 @@ impl Attempts {
                 self.open.insert(*syn, attempt);
             }
         }
-        self.open.retain(|syn, it| {
-            let served_at = self.served.get(&ClientSample::identify(syn.client.ip()));
-            now - it.last_at < ATTEMPT_LIFE && served_at.is_none_or(|at| *at < it.first_at)
-        });
+        self.open.retain(|_, it| now - it.last_at < ATTEMPT_LIFE);
+        let is_served = |syn: &Syn, attempt: &mut Attempt| {
+            self.served
+                .get(&ClientSample::identify(syn.client.ip()))
+                .is_some_and(|at| *at >= attempt.first_at)
+        };
+        self.open.extract_if(is_served).map(|it| it.0).collect()
+    }
+
+    /// Takes in the listeners at which this node drops known clients, and those that clients have reached.
+    pub(super) fn suspect(
+        &mut self,
+        dropped: &BTreeSet<SocketAddr>,
+        reached: &BTreeSet<SocketAddr>,
+    ) {
+        self.suspected.retain(|it| !reached.contains(it));
+        self.suspected.extend(dropped);
+    }
+
+    /// The listeners at which some client, known or not, keeps trying.
+    pub(super) fn tried_in_vain(
+        &self,
+        is_client: impl Fn(IpAddr) -> bool,
+        now: Instant,
+    ) -> BTreeSet<SocketAddr> {
+        let mut counts = HashMap::<_, u32>::new();
+        let overdue = self
+            .open
+            .iter()
+            .filter(|it| now - it.1.first_at >= OVERDUE.start && it.1.is_stray != Some(true));
+        for (syn, attempt) in overdue {
+            *counts.entry((syn.client.ip(), syn.listener)).or_default() += 1 + attempt.repeat_count;
+        }
+        counts
+            .into_iter()
+            .filter(|it| it.1 >= FALL_COUNT && is_client(it.0.0))
+            .map(|it| it.0.1)
+            .collect()
     }
 
     /// Sorts the attempts by whether this node has given up their listener. It forgets those for which that is unknown or
@@ -99,12 +137,6 @@ impl Attempts {
 
     pub(super) fn knows_any(&self) -> bool {
         !self.served.is_empty()
-    }
-
-    /// Whether a recent client has none of these addresses.
-    pub(crate) fn knows_other_than(&self, addresses: &BTreeSet<IpAddr>) -> bool {
-        let is_listed = |client| addresses.iter().any(|it| ClientSample::identify(*it) == client);
-        self.served.keys().any(|it| !it.is_loopback() && !is_listed(*it))
     }
 
     /// Notes that another node has served these clients.

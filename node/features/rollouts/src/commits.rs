@@ -1,0 +1,188 @@
+//! Confirms or rolls back the changes that were made with `auto_confirm`, on the leader.
+//!
+//! A change has no stable pool beside it, so its traffic is compared with the time before it, from the metrics history.
+//!
+//! Invariant: a change is confirmed only on evidence. In any other case, it is rolled back when its time is up.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use ballast_api::context::app::App;
+use ballast_clock::now_ms;
+use ballast_model::check::{CheckFailure, FailedCheck};
+use ballast_model::spec::site::rollout::RolloutSettings;
+use ballast_model::{
+    Command, CommandBody, Config, Kind, Origin, Outcome, ProvisionalChange, ResourceRef,
+};
+use tokio::time::sleep;
+
+use crate::analysis::{Sample, Verdict, decide};
+use crate::periods::{self, Periods};
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(3);
+/// How long before its deadline an undecided change is rolled back here, so that the rollback has the evidence.
+const LAST_CHECK: Duration = Duration::from_secs(5);
+
+/// Runs until it is canceled. It sleeps while no such change is waiting.
+pub(crate) async fn run(app: &App) {
+    let mut snapshots = app.store.watch();
+    while snapshots
+        .wait_for(|it| it.state.cluster.provisional.iter().any(|it| it.auto_confirm))
+        .await
+        .is_ok()
+    {
+        sleep(CHECK_INTERVAL).await;
+        if app.store.status().leader_id == Some(app.store.node_id()) {
+            for change in
+                app.snapshot().state.cluster.provisional.iter().filter(|it| it.auto_confirm)
+            {
+                check(app, change).await;
+            }
+        }
+    }
+}
+
+async fn check(app: &App, change: &ProvisionalChange) {
+    let snapshot = app.snapshot();
+    let config = &snapshot.state.config;
+    let affected = affected(config, change);
+    // Calls between sidecars are not in the metrics history.
+    let mut is_complete =
+        affected.iter().all(|it| !matches!(it.kind, Kind::Mesh | Kind::MeshService));
+    let mut measured = Vec::new();
+    for resource in
+        affected.into_iter().filter(|it| matches!(it.kind, Kind::Site | Kind::VirtualServer))
+    {
+        let (periods, has_all_nodes) =
+            periods::read(app, config, &resource, change.at_ms / 1_000).await;
+        is_complete &= has_all_nodes;
+        measured.push((resource, periods));
+    }
+    let is_last = app.store.confirmable_for(change.index).is_some_and(|it| it <= LAST_CHECK);
+    let index = change.index;
+    let (body, note) = match judge(&measured, change.confirm_within_ms / 1_000, is_complete) {
+        Ok(()) => (
+            CommandBody::Confirm { change: index },
+            format!("the traffic stayed healthy after change {index}"),
+        ),
+        Err(failed)
+            if is_last || matches!(failed.cause, CheckFailure::Errors | CheckFailure::Latency) =>
+        {
+            (
+                app.snapshot().state.undo_command(index, Some(&failed)),
+                format!("change {index} did not pass its check"),
+            )
+        }
+        Err(_) => return,
+    };
+    let origin = Origin { actor: format!("node/{}", app.store.node_name()), ..Origin::default() };
+    let command = Command { note: Some(note.clone()), ..Command::new(origin, now_ms(), body) };
+    // The next check tries again.
+    match app.store.propose(command).await {
+        Ok(Outcome::Rejected { rejection }) => {
+            tracing::warn!(change = index, %rejection, "cannot settle a change");
+        }
+        Ok(_) => tracing::info!(change = index, "{note}"),
+        Err(error) => tracing::warn!(change = index, %error, "cannot settle a change"),
+    }
+}
+
+/// The resources of a change, and all that use them. A change to the cluster's network affects every virtual server.
+fn affected(config: &Config, change: &ProvisionalChange) -> BTreeSet<ResourceRef> {
+    let mut users = BTreeMap::<_, Vec<_>>::new();
+    config.visit_references(|kind, name, reference| {
+        users
+            .entry(reference.target)
+            .or_default()
+            .push(ResourceRef { kind, name: name.to_owned() });
+    });
+    let (mut open, mut found): (Vec<_>, _) = (change.touched().collect(), BTreeSet::new());
+    if open.iter().any(|it| !it.kind.is_for_teams() || it.kind == Kind::TrafficGroup) {
+        let servers = config.virtual_servers.iter();
+        open.extend(
+            servers.map(|it| ResourceRef { kind: Kind::VirtualServer, name: it.name.clone() }),
+        );
+    }
+    while let Some(resource) = open.pop() {
+        open.extend(users.remove(&resource).unwrap_or_default());
+        found.insert(resource);
+    }
+    found
+}
+
+/// Ok if the change can be confirmed. Each site and virtual server can fail it, but an idle one does not delay it.
+fn judge(
+    measured: &[(ResourceRef, Periods)],
+    within_s: u64,
+    is_complete: bool,
+) -> Result<(), FailedCheck> {
+    let mut settings = RolloutSettings::new("");
+    settings.step_s = u32::try_from(within_s / 2).unwrap_or(u32::MAX);
+    let failed = |cause, resource: Option<&ResourceRef>, sample: &Sample| FailedCheck {
+        cause,
+        resource: resource.cloned(),
+        comparison: sample.comparison(),
+    };
+    let mut sum = Sample::default();
+    for (resource, periods) in measured {
+        let sample = periods.sample();
+        match decide(&settings, &sample) {
+            Verdict::TooManyErrors => {
+                return Err(failed(CheckFailure::Errors, Some(resource), &sample));
+            }
+            Verdict::TooSlow => return Err(failed(CheckFailure::Latency, Some(resource), &sample)),
+            Verdict::Pass | Verdict::Wait => sum.add(&sample),
+        }
+    }
+    if let Some((resource, periods)) = measured.iter().find(|it| it.1.has_collapsed()) {
+        return Err(failed(CheckFailure::Traffic, Some(resource), &periods.sample()));
+    }
+    match is_complete && decide(&settings, &sum) == Verdict::Pass {
+        true => Ok(()),
+        false => Err(failed(CheckFailure::Inconclusive, None, &sum)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::analysis::Counts;
+    use crate::periods::Period;
+
+    /// A minute with this many successes, refusals and errors.
+    fn minute([success_count, refused_count, error_count]: [u64; 3]) -> Period {
+        let request_count = success_count + refused_count + error_count;
+        Period {
+            counts: Counts { request_count, error_count, ..Counts::default() },
+            success_count,
+            sampled_s: 60,
+        }
+    }
+
+    fn cause(sites: &[([u64; 3], [u64; 3])], is_complete: bool) -> Option<CheckFailure> {
+        let site = ResourceRef { kind: Kind::Site, name: "shop".to_owned() };
+        let periods =
+            |it: &(_, _)| Periods { before: minute(it.0), after: minute(it.1), duration_s: 60 };
+        let measured: Vec<_> = sites.iter().map(|it| (site.clone(), periods(it))).collect();
+        judge(&measured, 120, is_complete).err().map(|it| it.cause)
+    }
+
+    #[test]
+    fn a_change_is_confirmed_only_if_no_site_suffers() {
+        let (busy, idle) = ([50_000, 0, 0], [0; 3]);
+        assert_eq!(cause(&[(busy, busy), (idle, idle)], true), None);
+        assert_eq!(cause(&[(idle, busy)], true), None);
+        assert_eq!(cause(&[(busy, busy)], false), Some(CheckFailure::Inconclusive));
+        assert_eq!(cause(&[(idle, idle)], true), Some(CheckFailure::Inconclusive));
+        assert_eq!(cause(&[], true), Some(CheckFailure::Inconclusive));
+        assert_eq!(
+            cause(&[(busy, busy), ([200, 0, 0], [150, 0, 50])], true),
+            Some(CheckFailure::Errors)
+        );
+        assert_eq!(cause(&[(idle, [0, 0, 50])], true), Some(CheckFailure::Errors));
+        assert_eq!(
+            cause(&[(busy, busy), ([200, 0, 0], [0, 200, 0])], true),
+            Some(CheckFailure::Traffic)
+        );
+    }
+}

@@ -1,0 +1,134 @@
+//! Reads from the metrics history what a site or virtual server has served before a change and after it.
+
+use std::ops::Range;
+
+use ballast_api::context::app::App;
+use ballast_api::measured_by;
+use ballast_clock::now_ms;
+use ballast_model::spec::site;
+use ballast_model::{Config, Kind, NodeRole, ResourceRef};
+use ballast_telemetry::histogram::{BUCKET_COUNT, upper_bound_us};
+use ballast_telemetry::{FailureReason, Outcome};
+use ballast_timeline::{Ask, Columns, Grid, SAMPLE_INTERVAL_S, Subject, names};
+use futures_util::future::join_all;
+
+use crate::analysis::{Counts, Sample};
+
+/// The length of the period before the change.
+const BEFORE_S: u64 = 5 * 60;
+/// Of the time after the change, at most the latest hour is read.
+const AFTER_MAX_S: u64 = 60 * 60;
+/// With fewer requests, the period before the change says nothing.
+const BEFORE_MIN_COUNT: u64 = 100;
+/// With fewer expected successes, a drop in the traffic may be chance.
+const EXPECTED_MIN_COUNT: f64 = 30.0;
+
+/// What all nodes have served in some time.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Period {
+    pub(crate) counts: Counts,
+    /// Requests with a status below 400, or connections that did not fail.
+    pub(crate) success_count: u64,
+    /// The time that the nodes have sampled, added up.
+    pub(crate) sampled_s: u64,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Periods {
+    pub(crate) before: Period,
+    pub(crate) after: Period,
+    /// The time since the change.
+    pub(crate) duration_s: u64,
+}
+
+impl Periods {
+    /// The comparison. What had hardly any traffic before, such as a new site, is only expected to have no errors.
+    pub(crate) fn sample(&self) -> Sample {
+        let (before, canary) = (self.before.counts, self.after.counts);
+        let flawless = Counts { error_count: 0, ..canary };
+        let stable = if before.request_count < BEFORE_MIN_COUNT { flawless } else { before };
+        Sample { duration_s: self.duration_s, stable, canary }
+    }
+
+    /// Whether fewer than half as many requests succeed as before. Clients that are refused or cut off cause no errors.
+    pub(crate) fn has_collapsed(&self) -> bool {
+        let rate = self.before.success_count as f64 / self.before.sampled_s.max(1) as f64;
+        // What was deleted is no longer sampled.
+        let expected = rate * self.after.sampled_s.max(self.duration_s / 2) as f64;
+        expected >= EXPECTED_MIN_COUNT && (self.after.success_count as f64) < expected / 2.0
+    }
+}
+
+/// The periods around a change at `at_s`, and whether every traffic node has reported.
+pub(crate) async fn read(
+    app: &App,
+    config: &Config,
+    resource: &ResourceRef,
+    at_s: u64,
+) -> (Periods, bool) {
+    let (now_s, step_s) = (now_ms() / 1_000, u64::from(SAMPLE_INTERVAL_S));
+    let is_site = resource.kind == Kind::Site;
+    let key = if is_site { site::key(&resource.name) } else { resource.name.clone() };
+    let is_http =
+        is_site || config.virtual_servers.get(&key).is_none_or(|it| it.spec.protocol.is_http());
+    // The step in which the change was made belongs to neither period.
+    let edge_s = at_s - at_s % step_s;
+    let before = edge_s.saturating_sub(BEFORE_S)..edge_s;
+    let after = (edge_s + step_s).max(now_s.saturating_sub(AFTER_MAX_S))..now_s;
+    let [before, after] = [before, after].map(|range| period(app, config, (&key, is_http), range));
+    let ((before, has_all), (after, still_has_all)) = tokio::join!(before, after);
+    (Periods { before, after, duration_s: now_s.saturating_sub(at_s) }, has_all && still_has_all)
+}
+
+async fn period(
+    app: &App,
+    config: &Config,
+    (key, is_http): (&str, bool),
+    range: Range<u64>,
+) -> (Period, bool) {
+    let grid = Grid::covering(range.start, range.end, SAMPLE_INTERVAL_S);
+    let ask = Ask {
+        of: Subject::VirtualServer { virtual_server: key.to_owned() },
+        health_of: Vec::new(),
+        grid,
+    };
+    let nodes = config.nodes.iter().filter(|it| it.spec.role == NodeRole::Traffic);
+    let reports = join_all(nodes.map(|it| measured_by(app, it.spec.node_id, &ask))).await;
+    let mut columns = Columns::new(grid);
+    reports.iter().flatten().for_each(|it| columns.add(&it.columns));
+    (add_up(&columns, is_http), reports.iter().all(Result::is_ok))
+}
+
+fn add_up(columns: &Columns, is_http: bool) -> Period {
+    let sum = |name: &str| columns.get(name).unwrap_or_default().iter().sum::<u64>();
+    let of = |prefix: &str, suffix: &str| sum(&format!("{prefix}{suffix}"));
+    let sampled_s = sum(names::KNOWN_S);
+    if !is_http {
+        let is_error = |it: &&FailureReason| {
+            **it == FailureReason::NoMember
+                || Outcome::of_connection(0, Some(**it)) == Outcome::Failed
+        };
+        let error_count = FailureReason::ALL
+            .iter()
+            .filter(is_error)
+            .map(|it| of(names::FAILURES, it.code()))
+            .sum();
+        let request_count = sum(names::CONNECTIONS_OPENED).max(error_count);
+        let counts = Counts { request_count, error_count, ..Counts::default() };
+        return Period { counts, success_count: request_count - error_count, sampled_s };
+    }
+    let responses =
+        |classes: &[&str]| classes.iter().map(|it| of(names::RESPONSES, it)).sum::<u64>();
+    let (success_count, error_count) =
+        (responses(&["1xx", "2xx", "3xx"]), responses(&["5xx", "none"]));
+    let longest_us = (0..BUCKET_COUNT).filter_map(upper_bound_us).max().unwrap_or_default();
+    let counts = Counts {
+        request_count: success_count + error_count + responses(&["4xx"]),
+        error_count,
+        buckets: std::array::from_fn(|it| {
+            sum(&names::bucket(names::LATENCY, upper_bound_us(it), longest_us))
+        }),
+        sum_us: of(names::LATENCY, names::SUM),
+    };
+    Period { counts, success_count, sampled_s }
+}

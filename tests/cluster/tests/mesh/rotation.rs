@@ -1,0 +1,145 @@
+//! Rotations of the mesh's CA under load.
+
+use std::process::Command;
+
+use anyhow::{Context, Result, ensure};
+use ballast_client::WriteOptions;
+use ballast_model::history::RollbackRequest;
+use ballast_model::mesh::{
+    MeshCaRequest, MeshCaRotation, MeshCaStep, MeshTokenRequest, WorkloadState,
+};
+use ballast_test_support::wait::wait_for_some;
+use ballast_test_support::{Cluster, Lab, Sidecar, process, wait_for};
+
+use super::lifecycle::{ensure_no_loss, post};
+use super::upgrade::{Database, Queries, Session};
+use super::{LIMIT, Shop, wait_for_status};
+
+async fn wait_for_step(cluster: &Cluster, step: MeshCaStep) -> Result<MeshCaRotation> {
+    let read = async || {
+        cluster.client().mesh_status().await.ok()?.ca_rotation.filter(|it| it.step == step)
+    };
+    wait_for_some(&format!("the step {step:?}"), LIMIT, read).await
+}
+
+async fn delete_old_tokens(cluster: &Cluster, rotation: &MeshCaRotation) -> Result<()> {
+    for (service, id) in rotation.old_tokens.iter().filter_map(|it| it.split_once('/')) {
+        cluster.client().delete_mesh_token(service, id).await?;
+    }
+    Ok(())
+}
+
+/// An RSA intermediate CA from OpenSSL, followed by its root; and its key.
+async fn intermediate(lab: &Lab, extension: &str) -> Result<MeshCaRequest> {
+    let script = format!(
+        "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=root -keyout root.key -out root.pem &&
+         openssl req -x509 -newkey rsa:2048 -nodes -subj '/O=Shop/CN=Mesh CA' -keyout ca.key -out ca.pem -days 10 \\
+           -CA root.pem -CAkey root.key -addext {extension} && cat root.pem >>ca.pem"
+    );
+    let (directory, mut command) = (
+        lab.host(&format!("pki-{}", extension.len()), 100 + u8::try_from(extension.len())?)?
+            .dir()?,
+        Command::new("sh"),
+    );
+    command.args(["-c", &script]).current_dir(&directory);
+    process::run(command, LIMIT).await?;
+    let read = |name| std::fs::read_to_string(directory.join(name)).ok();
+    Ok(MeshCaRequest { certificate_pem: read("ca.pem"), private_key_pem: read("ca.key") })
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_rotation_and_an_upgrade_lose_no_query_of_a_database() -> Result<()> {
+    let mut db = Database::start().await?;
+    let (queries, mut pooled) = (Queries::start(db.address), Session::open(db.address).await?);
+    let client = db.cluster.client().clone();
+    let (old, index) = (client.mesh_status().await?.ca_fingerprint, client.status().await?.index);
+    client.rotate_mesh_ca(&MeshCaRequest::default()).await?;
+    db.sidecar.upgrade(LIMIT).await?;
+    let rotation = wait_for_step(&db.cluster, MeshCaStep::Switched).await?;
+    ensure!(rotation.old_ca_fingerprint == old && rotation.old_tokens.len() == 2, "{rotation:?}");
+    let refusal =
+        client.finish_mesh_ca_rotation(false).await.err().context("tokens need the old CA")?;
+    ensure!(refusal.to_string().contains(&rotation.old_tokens[0]), "{refusal}");
+    ensure!(client.cancel_mesh_ca_rotation().await.is_err());
+    delete_old_tokens(&db.cluster, &rotation).await?;
+    client.finish_mesh_ca_rotation(false).await?;
+
+    let wanted = RollbackRequest { to: index, ..RollbackRequest::default() };
+    client.roll_back(&wanted, None, &WriteOptions::new().wait_applied()).await?;
+    db.caller.upgrade(LIMIT).await?;
+    queries.finish(50).await?;
+    pooled.query().await?;
+    let status = client.mesh_status().await?;
+    ensure!(status.ca_fingerprint != old && status.ca_rotation.is_none(), "{status:?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_intermediate_ca_takes_over_and_stopped_workloads_can_return() -> Result<()> {
+    let mut shop = Shop::on_one_node().await?;
+    let client = shop.cluster.client().clone();
+    let leaf = intermediate(&shop.lab, "basicConstraints=CA:FALSE").await?;
+    let own = intermediate(&shop.lab, "keyUsage=keyCertSign").await?;
+    let mismatched = MeshCaRequest { private_key_pem: leaf.private_key_pem.clone(), ..own.clone() };
+    for (request, cause) in [(&leaf, "is not a CA"), (&mismatched, "is not the key")] {
+        let error = client.rotate_mesh_ca(request).await.err().context(cause)?;
+        ensure!(format!("{error:?}").contains(cause), "{error:?}");
+    }
+    let mut absent =
+        Sidecar::start(&shop.cluster, &shop.lab.host("web-3", 28)?, "web", None).await?;
+    let mut late =
+        Sidecar::prepare(&shop.cluster, &shop.lab.host("web-4", 29)?, "web", None).await?;
+    absent.sigterm(LIMIT).await?;
+    shop.orders[1].0.sigterm(LIMIT).await?;
+    let load = post(&shop, shop.url("/echo")).await?;
+    client.rotate_mesh_ca(&own).await?;
+    let rotation = wait_for_step(&shop.cluster, MeshCaStep::Switched).await?;
+    ensure!(rotation.stopped_workloads.len() == 2, "{rotation:?}");
+    shop.wait_for_problem("mesh_ca_rotating").await?;
+    shop.wait_for_problem("mesh_ca_expiring").await?;
+
+    // An old certificate, an old token and a new token all work until the rotation is finished.
+    shop.orders[1].0.resume()?;
+    late.resume()?;
+    let new = Sidecar::start(&shop.cluster, &shop.lab.host("web-5", 30)?, "web", None).await?;
+    for caller in [&late, &new] {
+        wait_for_status(&shop.orders_url(caller, "/"), &[], "200").await?;
+    }
+    wait_for("only the stopped workload to need the old CA", LIMIT, async || {
+        let rotation = wait_for_step(&shop.cluster, MeshCaStep::Switched).await;
+        rotation.is_ok_and(|it| it.stopped_workloads == ["web/web-3"])
+    })
+    .await?;
+    client.finish_mesh_ca_rotation(true).await?;
+    ensure!(client.mesh_tokens("web").await?.len() == 1);
+
+    absent.resume()?;
+    wait_for("a refusal of the old CA", LIMIT, async || {
+        absent.log().contains("provide a new token")
+    })
+    .await?;
+    let token = client.create_mesh_token("web", &MeshTokenRequest::default()).await?.token;
+    std::fs::write(absent.host().dir()?.join("sidecar.token"), token.context("no token")?)?;
+    absent.wait_for_state(&shop.cluster, WorkloadState::Healthy).await?;
+    wait_for_status(&shop.orders_url(&absent, "/"), &[], "200").await?;
+    ensure_no_loss(load).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_rotation_waits_for_a_sidecar_that_does_not_respond_and_can_be_canceled() -> Result<()> {
+    let mut db = Database::start().await?;
+    let client = db.cluster.client().clone();
+    let old = client.mesh_status().await?.ca_fingerprint;
+    db.sidecar.signal(rustix::process::Signal::STOP)?;
+    client.rotate_mesh_ca(&MeshCaRequest::default()).await?;
+    wait_for("the other sidecar to trust the new CA", LIMIT, async || {
+        let rotation = wait_for_step(&db.cluster, MeshCaStep::Distributing).await;
+        rotation.is_ok_and(|it| it.waiting_workloads == ["db/db-1"])
+    })
+    .await?;
+    ensure!(client.finish_mesh_ca_rotation(false).await.is_err());
+    client.cancel_mesh_ca_rotation().await?;
+    db.sidecar.signal(rustix::process::Signal::CONT)?;
+    ensure!(client.mesh_status().await?.ca_fingerprint == old);
+    Queries::start(db.address).finish(20).await
+}

@@ -1,0 +1,116 @@
+//! Further ports, standby workloads, and sites as callers.
+
+use anyhow::{Result, ensure};
+use ballast_model::mesh::{MeshTokenRequest, WorkloadState};
+use ballast_test_support::{Origin, Sidecar, wait_for};
+use serde_json::json;
+
+use super::{LIMIT, Shop, connect_to_db, curl, status_of, wait_for_status};
+
+/// Starts a third workload of orders, with further options.
+async fn third(shop: &Shop, options: impl Fn(&Origin) -> String) -> Result<(Sidecar, Origin)> {
+    let origin = Origin::start(&shop.lab.host("orders-3", 27)?).await?;
+    let sidecar =
+        Sidecar::prepare(&shop.cluster, origin.host(), "orders", Some(origin.http())).await?;
+    let mut sidecar = sidecar.with(&[], &[&options(&origin)]);
+    sidecar.resume()?;
+    sidecar.wait_for_state(&shop.cluster, WorkloadState::Healthy).await?;
+    Ok((sidecar, origin))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_further_port_has_its_own_protocol_and_rules() -> Result<()> {
+    let shop = Shop::on_one_node().await?;
+    let port = shop.cluster.nodes[0].host().free_port()?;
+    let calls = json!([{ "service": "orders", "port": shop.ports.orders }, { "service": "feed", "port": port }]);
+    let feed = json!({ "port_of": "orders", "protocol": "tcp", "pools": ["feed"], "allow": [{ "from": ["intruder"] }] });
+    let file = json!({
+        "pools": [{ "name": "feed", "spec": {} }],
+        "mesh_services": [{ "name": "feed", "spec": feed }, { "name": "intruder", "spec": { "calls": calls } }],
+    });
+    shop.cluster.apply(&file).await?;
+    ensure!(
+        shop.cluster
+            .client()
+            .create_mesh_token("feed", &MeshTokenRequest::default())
+            .await
+            .is_err()
+    );
+    let caller =
+        Sidecar::start(&shop.cluster, &shop.lab.host("intruder-1", 28)?, "intruder", None).await?;
+    shop.wait_for_problem("mesh_no_workload").await?;
+    let _third = third(&shop, |origin| format!("--port=feed={}", origin.tcp())).await?;
+    wait_for("a connection to the port", LIMIT, async || {
+        connect_to_db(caller.local(port)).await.is_ok()
+    })
+    .await?;
+    ensure!(status_of(&shop.orders_url(&caller, "/"), &[]).await? == "403");
+    wait_for("the port's traffic in the status", LIMIT, async || {
+        let status = shop.cluster.client().mesh_status().await.unwrap_or_default();
+        status
+            .services
+            .iter()
+            .any(|it| it.name == "feed" && (it.healthy_count, it.running_count) == (1, 3))
+            && status.edges.iter().any(|it| it.to == "feed" && it.calls_per_s > it.errors_per_s)
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_standby_gets_calls_only_while_no_other_workload_can() -> Result<()> {
+    let shop = Shop::on_one_node().await?;
+    let _standby = third(&shop, |_| "--standby".to_owned()).await?;
+    let url = shop.orders_url(&shop.web[0], "/");
+    let is_standby = async || curl(&url, &[]).await.is_ok_and(|it| it.contains("orders-3"));
+    for name in ["orders-1", "orders-2"] {
+        shop.cluster.client().drain_workload("orders", name, false).await?;
+    }
+    wait_for("the standby to serve", LIMIT, is_standby).await?;
+    shop.cluster.client().enable_workload("orders", "orders-1").await?;
+    wait_for("the other workload to serve", LIMIT, async || !is_standby().await).await?;
+    for _ in 0..20 {
+        ensure!(curl(&url, &[]).await?.contains("orders-1"));
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_rule_can_allow_one_site_and_no_other_can_pass_for_it() -> Result<()> {
+    let shop = Shop::on_one_node().await?;
+    let port = shop.cluster.nodes[0].host().free_port()?;
+    let site = |name: &str| json!({ "name": name, "spec": { "domains": [format!("{name}.test")], "virtual_servers": ["sites"], "pool": "orders" } });
+    let server = json!({ "protocol": "http", "addresses": ["0.0.0.0"], "ports": [port], "sites_only": true });
+    let rules =
+        json!([{ "from": ["site/store"] }, { "from": ["ingress"], "path_prefixes": ["/headers"] }]);
+    let file = json!({
+        "virtual_servers": [{ "name": "sites", "spec": server }],
+        "sites": [site("store"), site("blog")],
+        "mesh_services": [{ "name": "orders", "spec": { "pools": ["orders"], "allow": rules } }],
+    });
+    shop.cluster.apply(&file).await?;
+    let url = |path: &str| format!("http://{}{path}", shop.cluster.nodes[0].host().socket(port));
+    let store = ["-H", "Host: store.test"];
+    let blog = ["-H", "Host: blog.test", "-H", "X-Mesh-Identity: spiffe://shop.test/site/store"];
+    for (sidecar, _) in &shop.orders {
+        wait_for("the rules to arrive", LIMIT, async || {
+            let stored = sidecar
+                .host()
+                .dir()
+                .and_then(|it| Ok(std::fs::read_to_string(it.join("sidecar/configuration.json"))?));
+            stored.is_ok_and(|it| it.contains("site/store"))
+        })
+        .await?;
+    }
+    wait_for_status(&url("/"), &store, "200").await?;
+    // The two sites must not share idle connections.
+    for _ in 0..5 {
+        ensure!(curl(&url("/headers"), &store).await?.contains("spiffe://shop.test/site/store"));
+        ensure!(curl(&url("/headers"), &blog).await?.contains("spiffe://shop.test/ingress"));
+        ensure!(status_of(&url("/"), &blog).await? == "403");
+    }
+    wait_for("the site's traffic in the status", LIMIT, async || {
+        let status = shop.cluster.client().mesh_status().await.unwrap_or_default();
+        status.edges.iter().any(|it| it.from == "site/store" && it.calls_per_s > 0.0)
+    })
+    .await
+}

@@ -50,15 +50,15 @@ pub(crate) enum Location {
     Own(IpAddr),
     /// The address of a host, where other instances use other ports.
     Shared(IpAddr),
-    /// Where each of its ports is published.
-    Published(BTreeMap<u16, SocketAddr>),
+    /// Where each of its ports is published, by its number and whether it is UDP.
+    Published(BTreeMap<(u16, bool), SocketAddr>),
     /// Why it has no usable address.
     Unknown(Message),
 }
 
 impl Instance {
     /// Where it serves `port`, or else its own port.
-    pub(crate) fn address(&self, port: Option<u16>) -> Result<SocketAddr, Message> {
+    pub(crate) fn address(&self, port: Option<u16>, is_udp: bool) -> Result<SocketAddr, Message> {
         let port = port.or(self.port).filter(|it| *it > 0).ok_or_else(|| {
             message!(
                 "discovery.no_port",
@@ -69,7 +69,7 @@ impl Instance {
             Location::Own(ip) | Location::Shared(ip) => Ok(SocketAddr::new(*ip, port?)),
             Location::Published(all) => {
                 let port = port?;
-                all.get(&port).copied().ok_or_else(|| {
+                all.get(&(port, is_udp)).copied().ok_or_else(|| {
                     message!(
                         "discovery.not_published",
                         "its port {port} is not published on an address that this node can use",
@@ -85,7 +85,7 @@ impl Instance {
     pub(crate) fn occupies(&self, address: SocketAddr) -> bool {
         match &self.location {
             Location::Own(ip) => *ip == address.ip(),
-            Location::Shared(_) => self.address(None).is_ok_and(|it| it == address),
+            Location::Shared(_) => self.address(None, false).is_ok_and(|it| it == address),
             Location::Published(all) => all.values().any(|it| *it == address),
             Location::Unknown(_) => false,
         }

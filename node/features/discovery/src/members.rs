@@ -20,6 +20,8 @@ const HELD_TIME: Duration = Duration::from_secs(3_600);
 pub(crate) struct Members {
     /// The instances that an operator has taken out of service.
     pub(crate) held: BTreeSet<String>,
+    /// Whether a UDP virtual server uses the pool.
+    pub(crate) is_udp: bool,
     present: Vec<DiscoveredMember>,
     /// Each with the end of its drain, oldest first.
     leaving: Vec<(DiscoveredMember, Instant)>,
@@ -101,7 +103,7 @@ impl Members {
             (Vec::new(), BTreeSet::new(), service.instance_max_count);
         self.ignored.clear();
         for instance in ready {
-            let why = match instance.address(service.port) {
+            let why = match instance.address(service.port, self.is_udp) {
                 // Draining one of two members with the same address would not drain the server.
                 Ok(address) if addresses.contains(&address) => continue,
                 Ok(address) if found.len() < max as usize => {

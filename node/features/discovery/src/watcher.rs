@@ -10,7 +10,7 @@ use std::time::Instant;
 
 use ballast_balance::{DiscoveredMap, PoolDiscovered};
 use ballast_model::discovery::DiscoveryStatus;
-use ballast_model::{Config, Message, PoolService, Snapshot};
+use ballast_model::{Config, Message, PoolService, Protocol, Snapshot};
 use ballast_raft_store::ClusterKey;
 use tokio::sync::{Notify, watch};
 use tokio::task::{AbortHandle, JoinSet};
@@ -56,6 +56,7 @@ struct Entry {
     members: Option<Members>,
     /// The instances that an operator has taken out of service.
     held: BTreeSet<String>,
+    is_udp: bool,
     is_new: bool,
 }
 
@@ -175,9 +176,11 @@ impl Task {
                     .iter()
                     .map(|it| pool.spec.identity_of(&it.member).to_owned())
                     .collect();
+                let mut servers = config.virtual_servers.iter().map(|it| &it.spec);
+                let is_udp = servers.any(|it| it.pool == pool.name && it.protocol == Protocol::Udp);
                 self.entries.insert(
                     key,
-                    Entry { service: service.clone(), feed, members, held, is_new: true },
+                    Entry { service: service.clone(), feed, members, held, is_udp, is_new: true },
                 );
             }
         }
@@ -200,6 +203,7 @@ impl Task {
             let Some((Some(result), is_changed)) = results.get(&entry.feed) else { continue };
             let members = entry.members.get_or_insert_default();
             members.held.clone_from(&entry.held);
+            members.is_udp = entry.is_udp;
             let Ok(listing) = result else { continue };
             if std::mem::take(&mut entry.is_new) || *is_changed {
                 members.update(&entry.service, listing, now);

@@ -253,7 +253,7 @@ mod tests {
             let found = instance("", json!({ "CheckID": id, "Status": status })).await;
             assert_eq!((found.condition, found.weight), expected, "{id}");
             assert_eq!(
-                format!("{}@{}", found.name, found.address(None).unwrap()),
+                format!("{}@{}", found.name, found.address(None, false).unwrap()),
                 "a_1.n@10.0.0.1:80"
             );
         }
@@ -263,7 +263,7 @@ mod tests {
     async fn a_registration_cannot_point_at_the_node_itself() {
         for address in ["127.0.0.1", "::ffff:127.0.0.1", "0.0.0.0", "fe80::1"] {
             let found = instance(address, json!({ "CheckID": "http", "Status": "passing" })).await;
-            assert!(found.address(None).is_err(), "{address}");
+            assert!(found.address(None, false).is_err(), "{address}");
         }
     }
 }

@@ -35,6 +35,8 @@ struct Port {
     private: u16,
     #[serde(rename = "PublicPort", default)]
     public: u16,
+    #[serde(rename = "Type", default)]
+    transport: String,
 }
 
 #[derive(Deserialize)]
@@ -125,8 +127,9 @@ impl Container {
                         .ok()
                         .filter(|it: &IpAddr| !it.is_unspecified())
                         .unwrap_or(host);
+                    let port = (it.private, it.transport == "udp");
                     (!ip.is_loopback() || host.is_loopback())
-                        .then_some((it.private, SocketAddr::new(ip, it.public)))
+                        .then_some((port, SocketAddr::new(ip, it.public)))
                 });
             // Of two bindings of a port, the first is kept, which is that of IPv4.
             return Location::Published(published.rev().collect());
@@ -181,7 +184,7 @@ mod tests {
             true,
         );
         listing.instances[0]
-            .address(None)
+            .address(None, false)
             .map_or_else(|it| it.id().unwrap().to_owned(), |it| it.to_string())
     }
 
@@ -209,5 +212,14 @@ mod tests {
         assert_eq!(at(&["0.0.0.0", "::"]), "10.0.0.9:32768");
         assert_eq!(at(&["10.0.1.9"]), "10.0.1.9:32768");
         assert_eq!(at(&["127.0.0.1"]), "discovery.not_published");
+    }
+
+    /// Another container can have the TCP port with that number.
+    #[test]
+    fn a_published_udp_port_is_not_used_for_tcp() {
+        let port = |kind, public| json!({ "Type": kind, "PrivatePort": 53, "PublicPort": public });
+        let of = |ports| address(json!({ "published_ports": true }), &ports, &Value::Null);
+        assert_eq!(of(json!([port("udp", 32768), port("tcp", 32769)])), "10.0.0.9:32769");
+        assert_eq!(of(json!([port("udp", 32768)])), "discovery.not_published");
     }
 }

@@ -560,6 +560,39 @@ groups:
           summary: "Sidecars of mesh service {{ $labels.service }} are not connected to the cluster"
           description: "They get no changes, and stop working when their certificates expire. Check their logs and the mesh port."
           runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastmeshsidecarsdisconnected"
+      # The status uses the same period.
+      - alert: BallastMeshCaExpiring
+        expr: |-
+          min by (job, cluster) (ballast_mesh_ca_expiry_timestamp_seconds) - time() < 30 * 86400
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The mesh's CA expires within 30 days or has expired"
+          description: "Replace it with `ballastctl mesh ca rotate`."
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastmeshcaexpiring"
+      # It outlasts a restart of the source.
+      - alert: BallastDiscoveryFailing
+        expr: |-
+          ballast_discovery_failing == 1
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Node {{ $labels.instance }} cannot read discovery source {{ $labels.source }}"
+          description: "The node keeps the last members, so new instances get no traffic. `ballastctl status` shows the error."
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastdiscoveryfailing"
+      # It outlasts a restart of the only instance.
+      - alert: BallastDiscoveryEmpty
+        expr: |-
+          min by (job, cluster, pool, service) (ballast_discovery_empty) == 1
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Service {{ $labels.service }} of pool {{ $labels.pool }} has no healthy instance"
+          description: "Check the instances and their health checks. For Consul, also check that the token can read the service."
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastdiscoveryempty"
       # It outlasts a failover inside a location.
       - alert: BallastGlobalNameDown
         expr: |-

@@ -500,6 +500,24 @@ tests:
         exp_samples:
           - { labels: 'ALERTS{alertname="BallastMeshSidecarsDisconnected", alertstate="firing", severity="warning", job="lb", cluster="a", service="db"}', value: 1 }
 
+  - name: the mesh's CA and service discovery
+    interval: 15s
+    input_series:
+      - { series: 'ballast_mesh_ca_expiry_timestamp_seconds{job="lb", cluster="a", instance="a1"}', values: "2500000x40" }
+      - { series: 'ballast_mesh_ca_expiry_timestamp_seconds{job="lb", cluster="b", instance="b1"}', values: "2700000x40" }
+      - { series: 'ballast_discovery_failing{job="lb", cluster="a", instance="a1", source="consul"}', values: "1x40" }
+      - { series: 'ballast_discovery_failing{job="lb", cluster="a", instance="a2", source="consul"}', values: "0x20 1x20" }
+      - { series: 'ballast_discovery_empty{job="lb", cluster="a", instance="a1", pool="web", service="web"}', values: "1x40" }
+      - { series: 'ballast_discovery_empty{job="lb", cluster="a", instance="a1", pool="shop", service="shop"}', values: "1x40" }
+      - { series: 'ballast_discovery_empty{job="lb", cluster="a", instance="a2", pool="shop", service="shop"}', values: "0x40" }
+    promql_expr_test:
+      - expr: 'ALERTS{alertname=~"BallastMeshCaExpiring|BallastDiscovery.*", alertstate="firing"}'
+        eval_time: 6m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="BallastMeshCaExpiring", alertstate="firing", severity="warning", job="lb", cluster="a"}', value: 1 }
+          - { labels: 'ALERTS{alertname="BallastDiscoveryFailing", alertstate="firing", severity="warning", job="lb", cluster="a", instance="a1", source="consul"}', value: 1 }
+          - { labels: 'ALERTS{alertname="BallastDiscoveryEmpty", alertstate="firing", severity="warning", job="lb", cluster="a", pool="web", service="web"}', value: 1 }
+
   - name: BGP and global load balancing
     interval: 15s
     input_series:

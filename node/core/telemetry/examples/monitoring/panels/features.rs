@@ -282,6 +282,49 @@ pub(crate) const ROWS: &[Row] = &[
                     "{{service}}: {{state}}",
                 )],
             ),
+            lines(
+                "Time until the mesh's CA expires",
+                "s",
+                &[(
+                    r#"min by (cluster) (ballast_mesh_ca_expiry_timestamp_seconds{cluster=~"$cluster"}) - time()"#,
+                    "{{cluster}}",
+                )],
+            ),
+        ],
+    },
+    Row {
+        title: "Service discovery and rollouts",
+        panels: &[
+            lines(
+                "Discovered members",
+                "none",
+                &[(
+                    r#"max by (pool, service) (ballast_discovery_members{cluster=~"$cluster"})"#,
+                    "{{pool}}: {{service}}",
+                )],
+            ),
+            lines(
+                "Failing sources and empty services",
+                "none",
+                &[
+                    (
+                        r#"max by (source) (ballast_discovery_failing{cluster=~"$cluster"})"#,
+                        "{{source}}: failing",
+                    ),
+                    (
+                        r#"min by (pool, service) (ballast_discovery_empty{cluster=~"$cluster"})"#,
+                        "{{pool}}: {{service}} is empty",
+                    ),
+                ],
+            ),
+            lines(
+                "Share of each canary",
+                "percent",
+                &[(
+                    r#"max by (site, pool) (ballast_rollout_percent{cluster=~"$cluster"})"#,
+                    "{{site}}: {{pool}}",
+                )],
+            ),
         ],
     },
     Row {

@@ -53,6 +53,25 @@ async fn a_secret_from_the_environment_reaches_neither_the_output_nor_the_folder
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_label_accepts_one_warning() {
+    let cluster = signed_in().await;
+    let monitor = |code: &str| {
+        let text = format!(
+            "kind: monitor\nname: m\nlabels: {{ballast.lb/accept-{code}: \"true\"}}\n\
+             spec: {{type: redis, use_password: true, password: secret}}\n"
+        );
+        cluster.file("monitor.yaml", &text)
+    };
+    let file = monitor("other");
+    assert!(cluster.fails(1, &["validate", "--strict", "-f", &file]).await.contains("clear text"));
+    assert!(cluster.succeeds(&["apply", "-f", &file]).await.contains("clear text"));
+    monitor("monitor_password_in_clear");
+    cluster.succeeds(&["validate", "--strict", "-f", &file]).await;
+    assert!(!cluster.succeeds(&["apply", "-f", &file]).await.contains("clear text"));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn files_are_validated_without_a_node() {
     let cluster = Cluster::start().await;
     let site = folder(&cluster, "site");

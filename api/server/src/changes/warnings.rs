@@ -123,7 +123,6 @@ pub(crate) fn of_write(
     let is_written = |other_kind: Kind, other: &str| other_kind == kind && other == name;
     plan.warn(plan::site_warnings(before, after, &is_written));
     plan.warn(sites::without_certificates([before, after], &is_written));
-    plan.remove_accepted(|kind, name| Some(after.resource(kind, name)?.labels().clone()));
     plan.warn(tls::of_client_certificates(after, &is_written));
     plan.warn(node.warnings(after, &is_written));
     plan.warn(locations::own_fingerprint(app, after, &is_written));
@@ -132,6 +131,7 @@ pub(crate) fn of_write(
     if matches!(kind, Kind::VirtualServer | Kind::Policy | Kind::Site) {
         plan.warn(crate::status::file_roots::warnings(node, after, is_written));
     }
+    plan.remove_accepted(|kind, name| Some(after.resource(kind, name)?.labels().clone()));
     scope::limit_plan(scope, before, after, &mut plan);
     plan.warnings
 }

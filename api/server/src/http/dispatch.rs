@@ -32,7 +32,8 @@ use crate::context::refusals::{Refusals, RefusedRequest};
 use crate::context::route::{Access, Limited, Route};
 use crate::http::routes::routes;
 use crate::http::{console, unread};
-use crate::{scope, status};
+use crate::scope;
+use crate::status;
 
 /// Longest time for a body to arrive.
 const BODY_TIMEOUT: Duration = Duration::from_secs(30);

@@ -116,6 +116,35 @@ async fn the_2fa_requirement_is_restored_with_accounts_and_never_weakened() {
     }
 }
 
+/// The labels would otherwise create the sites again, without their protections.
+#[tokio::test]
+async fn a_discovery_source_is_restored_with_the_sites_of_its_labels() {
+    let (old, new) = (Node::start().await, Node::start().await);
+    let (admin, operator) = (old.admin().await, new.admin().await);
+    let server =
+        json!({ "protocol": "http", "addresses": ["127.0.0.1"], "ports": [8_001], "pool": "web" });
+    for (node, who) in [(&old, &admin), (&new, &operator)] {
+        node.put(who, "/api/v1/pools/web", pool(&[])).await.expect(201);
+        node.put(who, "/api/v1/virtual-servers/http", json!({ "spec": server })).await.expect(201);
+    }
+    let source = json!({ "spec": { "type": "docker", "url": "unix:///run/none.sock" } });
+    old.put(&admin, "/api/v1/discovery-sources/docker", source).await.expect(201);
+    let labels =
+        json!({ "ballast.lb/controller": ballast_model::spec::discovery_source::CONTROLLER });
+    let services = json!({ "services": [{ "source": "docker", "service": "wiki" }] });
+    let site = json!({
+        "domains": ["wiki.test"], "virtual_servers": ["http"], "pool": "wiki",
+        "protections": [{ "name": "closed", "deny": true }],
+    });
+    for (path, spec) in [("/api/v1/pools/wiki", services), ("/api/v1/sites/wiki", site)] {
+        old.put(&admin, path, json!({ "labels": labels, "spec": spec })).await.expect(201);
+    }
+    let backup = back_up(&old, &admin).await;
+    new.post(&operator, "/api/v1/restore?only=discovery-source/docker", backup).await.expect(200);
+    let restored = new.get(&operator, "/api/v1/sites/wiki").await.expect(200).json();
+    assert_eq!(restored["spec"]["protections"][0]["name"], "closed");
+}
+
 #[tokio::test]
 async fn restore_can_select_one_resource_or_prune_newer_ones() {
     let node = Node::start().await;

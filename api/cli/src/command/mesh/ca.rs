@@ -71,7 +71,7 @@ impl Ca {
         }
         match is_late {
             true => Err(Failure::Unfinished(
-                "the rotation is still waiting, and continues by itself".to_owned(),
+                "the rotation is still waiting, and continues automatically".to_owned(),
             )),
             false => Ok(()),
         }

@@ -61,6 +61,26 @@ async fn a_team_cannot_take_a_trusted_name_or_a_pool_that_it_does_not_own() {
 }
 
 #[tokio::test]
+async fn a_team_cannot_take_a_trusted_site_name_or_a_port_of_another_team() {
+    let (node, admin, web) = mesh().await;
+    let service = json!({ "pools": ["db"], "allow": [{ "from": ["site/admin"] }] });
+    node.put(&admin, &format!("{SERVICES}/db"), owned("db", &service)).await.expect(200);
+    let shared = json!({ "labels": { "shared": "true" }, "spec": {} });
+    node.put(&admin, &format!("{SERVICES}/cache"), shared).await.expect(201);
+    let server = json!({ "protocol": "http", "addresses": ["127.0.0.1"], "ports": [8_001], "pool": "common" });
+    node.put(&admin, "/api/v1/virtual-servers/http", owned("web", &server)).await.expect(201);
+    let site = json!({ "domains": ["shop.test"], "virtual_servers": ["http"], "pool": "web" });
+    for (path, spec, text) in [
+        ("sites/admin", &site, "already allowed by a mesh service"),
+        ("mesh-services/new", &json!({ "port_of": "cache" }), "a service of your own"),
+    ] {
+        let refused = node.put(&web, &format!("/api/v1/{path}"), owned("web", spec)).await;
+        assert!(refused.expect(422).text.contains(text), "{}", refused.text);
+    }
+    node.put(&web, "/api/v1/sites/shop", owned("web", &site)).await.expect(201);
+}
+
+#[tokio::test]
 async fn settings_that_would_bypass_the_mesh_or_replace_its_ca_are_refused() {
     let (node, admin, _) = mesh().await;
     let tcp = json!({ "spec": { "protocol": "tcp", "addresses": ["127.0.0.1"], "ports": [8_001], "pool": "web" } });

@@ -231,7 +231,7 @@ pub(super) fn rotation(
         old_ca_fingerprint: authorities.oldest().fingerprint(),
         waiting_nodes,
         waiting_workloads,
-        // A pod that starts again enrolls again by itself.
+        // A pod that starts again enrolls again automatically.
         stopped_workloads: workloads(&|_, it| {
             it.state() == WorkloadState::Offline
                 && matches!(it.credential, Credential::Token(_))

@@ -250,6 +250,12 @@ impl NodeView for View {
             scripts: Vec::new(),
             waf_rule_sets: Vec::new(),
         };
+        if let Some(store) = self.store() {
+            let config = &store.snapshot().state.config;
+            ballast_api::note_unassigned_addresses(config, &mut status, |it| {
+                self.lacks_address(it)
+            });
+        }
         self.features.iter().for_each(|feature| feature.report(&mut status));
         status
     }

@@ -58,6 +58,8 @@ pub enum RecoveryError {
     Removed,
     /// Another node is up.
     PeerAlive(String),
+    /// Another host uses a floating address, and may be a node that is cut off.
+    AddressShared,
     /// The other nodes do not vote, so nothing is blocked.
     HasQuorum,
     /// The store is damaged beyond recovery.
@@ -89,6 +91,11 @@ impl RecoveryError {
                 "store.recover_removed",
                 "this node was removed from the cluster, so its configuration is out of date; \
                  to add it back, join again with an empty state directory"
+            ),
+            Self::AddressShared => message!(
+                "store.address_shared",
+                "another host also uses a floating address, so the other node is probably up; power it off, or remove the \
+                 address from the host that the status names"
             ),
             Self::PeerAlive(node) => message!(
                 "store.peer_still_up",

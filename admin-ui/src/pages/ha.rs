@@ -190,7 +190,8 @@ fn Verdict(desk: Desk) -> impl IntoView {
         grave.extend(others);
         grave
     });
-    let (outages, obstacles) = (reported(is_outage), reported(is_obstacle));
+    let outages = reported(is_outage);
+    let obstacles = reported(|it| is_obstacle(it) || it.code == "standby_listeners_blocked");
     move || {
         concerns.with(|concerns| {
             let mut texts: Vec<_> = concerns.iter().map(i18n::concern).collect();

@@ -25,6 +25,7 @@ pub mod peers;
 pub mod scope;
 pub mod status;
 
+pub use crate::status::unassigned::note_unassigned_addresses;
 pub use observation::measurements::measured_by;
 
 use std::sync::Arc;

@@ -48,6 +48,7 @@ pub(crate) mod scoped;
 mod sites;
 pub(crate) mod store;
 mod tokens;
+pub(crate) mod unassigned;
 pub(crate) mod unconfirmed;
 pub(crate) mod unserved;
 
@@ -204,6 +205,7 @@ fn all_problems(
     let [unforwarded, other_packets] = packets::problems(config, nodes);
     problems.extend(unforwarded);
     problems.extend(listener_problems(nodes));
+    problems.extend(unassigned::problems(nodes));
     let [site_outages, site_faults] = sites::problems(config, nodes);
     problems.extend(site_outages);
     problems.extend(file_roots::problems(config, nodes));

@@ -149,6 +149,72 @@ async fn a_port_that_was_never_opened_is_reported_until_a_client_connects() -> R
     world.expect_sole_holder(&[vip.into()], owner).await
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_port_that_was_blocked_stays_reported_until_the_node_is_tested_again() -> Result<()> {
+    let world = World::start(1).await?;
+    let (vip, hosts) = (world.address(100), [0, 1].map(|it| world.cluster.nodes[it].host()));
+    for (index, host) in hosts.into_iter().enumerate() {
+        nft(host, CHAIN).await?;
+        block(&world, index).await?;
+    }
+    world.put_group("floating", TrafficGroupSpec::new(VRID, [vip.into()])).await?;
+    let owner = world.wait_for_settled_owner(vip).await?;
+    world.wait_for_problem("listeners_blocked", true).await?;
+    nft(hosts[1 - owner], "delete table inet t").await?;
+    world.cluster.client().fail_over("floating", None).await?;
+    let name = format!("node-{}", owner + 1);
+    expect_problem(&world, "standby_listeners_blocked", &format!("when {name} last owned")).await?;
+    nft(hosts[owner], "delete table inet t").await?;
+    world.cluster.client().fail_over("floating", Some(&name)).await?;
+    world.wait_for_problem("standby_listeners_blocked", false).await?;
+    fetch(&world.client, vip.into()).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_address_is_reported_when_its_group_is_deleted() -> Result<()> {
+    let world = World::start(1).await?;
+    let (vip, client) = (world.address(100), world.cluster.client());
+    world.put_group("floating", TrafficGroupSpec::new(VRID, [vip.into()])).await?;
+    let spec = serde_json::json!({ "protocol": "tcp", "addresses": [vip], "ports": [8_443], "pool": "idle" });
+    let file = serde_json::json!({
+        "pools": [{ "name": "idle", "spec": {} }], "virtual_servers": [{ "name": "fixed", "spec": spec }],
+    });
+    world.cluster.apply(&file).await?;
+    ensure!(!format!("{:?}", world.cluster.status().await?).contains("address_unassigned"));
+    client
+        .delete(ballast_model::Kind::TrafficGroup, "floating", &WriteOptions::new().wait_applied())
+        .await?;
+    expect_problem(&world, "address_unassigned", &format!("fixed: clients cannot connect to {vip}"))
+        .await
+}
+
+/// The standby's address on the clients' network is unknown to the owner, as when it advertises a host name.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_standbys_tests_are_not_taken_for_failing_clients() -> Result<()> {
+    let world = World::start(1).await?;
+    let vip = world.address(100);
+    world.put_group("floating", TrafficGroupSpec::new(VRID, [vip.into()])).await?;
+    let owner = world.wait_for_settled_owner(vip).await?;
+    let (hosts, other) =
+        ([owner, 1 - owner].map(|it| world.cluster.nodes[it].host()), world.address(101));
+    for words in [
+        format!("address add {other}/32 dev eth0"),
+        format!("route add {vip} dev eth0 src {other}"),
+    ] {
+        hosts[1].ip_command(&words).await?;
+    }
+    nft(hosts[0], &format!("{CHAIN}; add rule inet t c ip saddr {other} tcp flags syn counter"))
+        .await?;
+    let has_tested = async || {
+        let rules = nft(hosts[0], "list table inet t").await.unwrap_or_default();
+        (0..6).all(|count| !rules.contains(&format!("packets {count} ")))
+    };
+    wait_for("six tests by the standby", RETURN_LIMIT, has_tested).await?;
+    let status = format!("{:?}", world.cluster.status().await?);
+    ensure!(!status.contains("listeners_blocked"), "{status}");
+    Ok(())
+}
+
 /// As with `ufw allow from PEER`: the standby's test passes, and clients are dropped.
 async fn admit_only_the_peer(world: &World, index: usize) -> Result<()> {
     let peer = world.cluster.nodes[1 - index].host().ip();

@@ -2,7 +2,7 @@
 
 use std::net::Ipv4Addr;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use ballast_model::NodeRole;
 use ballast_model::diagnostic::Severity;
 use ballast_test_support::probe::ProbeOptions;
@@ -226,6 +226,8 @@ async fn another_host_that_uses_the_address_is_named_and_moves_nothing() -> Resu
     let entry = format!("{vip} lladdr {mac} dev eth0 nud");
     world.client.ip_command(&format!("neighbour replace {entry} permanent")).await?;
     expect_problem(&world, "group_clients_failing", &format!("{mac} also uses {vip}")).await?;
+    let refused = world.cluster.client_of(0).continue_alone("demo").await;
+    ensure!(format!("{refused:?}").contains("also uses a floating address"), "{refused:?}");
     other.ip_command(&format!("address del {vip}/32 dev eth0")).await?;
     world.client.ip_command(&format!("neighbour replace {entry} reachable")).await?;
     probe.wait_for_answers(20, LIMIT).await?;

@@ -15,7 +15,7 @@ use super::Context;
 use crate::failure::Failure;
 use crate::output::{Table, note};
 use crate::prompt;
-use crate::text::safe;
+use crate::text::{safe, utc};
 
 /// Maximum size of a backup file that can be read, in bytes.
 const FILE_MAX_BYTES: u64 = 512 * 1024 * 1024;
@@ -111,11 +111,12 @@ impl Show {
             table.row(vec![name.kind.singular().into(), name.name.as_str().into()]);
         }
         output.print(&format!(
-            "cluster {}, index {}, saved by node {} with Ballast {}\n\n{}",
+            "cluster {}, index {}, saved by node {} with Ballast {} at {}\n\n{}",
             safe(&backup.cluster_name),
             backup.index,
             safe(&backup.node),
             safe(&backup.version),
+            utc(backup.made_at_ms),
             table.render(output.colours())
         ))?;
         backup.missing.iter().for_each(|missing| note(&format!("missing: {}", safe(missing))));

@@ -16,6 +16,7 @@ use crate::failure::Failure;
 use crate::output::note;
 use crate::plan;
 use crate::prompt;
+use crate::text::{safe, utc};
 
 /// Preview and atomically restore a backup of this or another cluster
 #[derive(Debug, Args)]
@@ -97,6 +98,10 @@ impl Restore {
         options.write.dry_run = true;
         let preview = client.restore(&backup, &options).await?.value;
         let output = context.output;
+        if !output.is_json() {
+            let (cluster, at) = (safe(&backup.cluster_name), utc(backup.made_at_ms));
+            note(&format!("backup of cluster {cluster}, taken at {at}"));
+        }
         if self.dry_run || preview.plan.is_empty() {
             if output.is_json() {
                 return output.json(&preview);
@@ -118,7 +123,12 @@ impl Restore {
         // The confirmation covers only the plan that was shown, not changes made since.
         options.if_index = Some(preview.index);
         options.write = write_options(self.wait);
-        let written = client.restore(&backup, &options).await?;
+        let mut written = client.restore(&backup, &options).await?;
+        // Only a preview can show that another host has an address, because the cluster then takes it.
+        let plan = &mut written.value.plan;
+        let mut missing = preview.plan.diagnostics;
+        missing.retain(|it| self.yes && !plan.diagnostics.contains(it));
+        plan.warn(missing);
         if output.is_json() {
             output.json(&written.value)?;
         } else {

@@ -67,10 +67,10 @@ async fn errors_and_hints_fit_the_command() {
     assert!(cluster.ctl(&words("-o json export --nope")).await.stdout.is_empty());
     // These flags are released, so they stay in the help.
     let help = cluster.succeeds(&words("plan --help")).await;
-    for flag in ["--confirm-within", "--dry-run", "--wait"] {
+    for flag in ["--confirm-within", "--auto-confirm", "--dry-run", "--wait"] {
         assert!(help.contains(flag), "{help}");
     }
-    assert_eq!(help.matches("Has no effect on a plan").count(), 3, "{help}");
+    assert_eq!(help.matches("Has no effect on a plan").count(), 4, "{help}");
     cluster.stop().await;
 }
 

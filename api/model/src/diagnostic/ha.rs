@@ -45,6 +45,12 @@ diagnoses! {
         says "virtual server {virtual_server}: connections to {addresses} on {node} fail, and no client is known to have \
             reached it there; allow these ports in the firewall of every node",
             addresses = some_of(addresses);
+        /// These listeners were blocked when this node last owned their address, so a failover to it would probably fail.
+        StandbyBlocked(Warning, "standby_listeners_blocked") { virtual_server: String, node: String, addresses: Vec<String> }
+        about Subject::new(Kind::VirtualServer, virtual_server).on(node);
+        says "virtual server {virtual_server}: connections to {addresses} failed when {node} last owned the address; allow \
+            these ports in its firewall, and then test a failover to it",
+            addresses = some_of(addresses);
         /// The owner is sending VRRP advertisements but is not responding on the cluster connection.
         OwnerSilent(Warning, "group_owner_silent") { group: String, owner: String }
         about Subject::new(Kind::TrafficGroup, group);

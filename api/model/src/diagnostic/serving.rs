@@ -75,6 +75,11 @@ diagnoses! {
         }
         about Subject::new(Kind::VirtualServer, virtual_server).on(node);
         says "virtual server {virtual_server}: node {node} is not listening on {address}: {error}";
+        /// No traffic group and no node has these addresses of a virtual server, so clients cannot connect to them.
+        AddressUnassigned(Critical, "address_unassigned") { virtual_server: String, addresses: Vec<String> }
+        about Subject::new(Kind::VirtualServer, virtual_server);
+        says "virtual server {virtual_server}: clients cannot connect to {addresses}, which no node or traffic group has; add \
+            the address to a traffic group, or remove it from the virtual server";
         /// A node is not listening on the UDP port of a virtual server with HTTP/3. It does not advertise HTTP/3, and
         /// clients use TCP.
         Http3NotListening(Warning, "http3_not_listening") {

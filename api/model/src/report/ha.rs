@@ -96,6 +96,9 @@ pub struct HaStatus {
     pub memory_locked: bool,
     /// The node's status in each traffic group.
     pub groups: Vec<GroupStatus>,
+    /// Whether another host also uses a floating address that this node owns.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_duplicate_address: bool,
     /// The heartbeat status of each other traffic node.
     pub heartbeats: Vec<HeartbeatStatus>,
     /// Human-readable descriptions of all current problems.

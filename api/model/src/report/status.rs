@@ -581,4 +581,7 @@ pub struct VirtualServerStatus {
     /// Whether most recent requests from trusted proxies had no valid client address.
     #[serde(default)]
     pub lacks_client_addresses: bool,
+    /// Its addresses that no traffic group has, and that are not assigned to this node.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unassigned_addresses: Vec<String>,
 }

@@ -1,6 +1,7 @@
 //! Continuing with this node alone after the majority is lost.
 //!
-//! Invariant: it is refused while this node has any sign of another: a connection, or a VRRP advertisement.
+//! Invariant: it is refused while this node has any sign of another: a connection, a VRRP advertisement, or a second user
+//! of a floating address.
 
 use axum::http::{Method, StatusCode};
 use ballast_model::api::{ContinueAloneReport, ContinueAloneRequest};
@@ -27,10 +28,14 @@ pub async fn continue_alone(
     note: Option<String>,
 ) -> Result<ContinueAloneReport, RecoveryError> {
     let nodes = store.snapshot().state.config.nodes.clone();
-    let groups = node.status().ha.into_iter().flat_map(|ha| ha.groups);
-    let mut owners = groups.filter(|it| it.state == GroupState::Backup).filter_map(|it| it.heard);
+    let ha = node.status().ha.unwrap_or_default();
+    let mut owners =
+        ha.groups.into_iter().filter(|it| it.state == GroupState::Backup).filter_map(|it| it.heard);
     if let Some(owner) = owners.find(|it| it != store.node_name() && nodes.get(it).is_some()) {
         return Err(RecoveryError::PeerAlive(owner));
+    }
+    if ha.has_duplicate_address && nodes.len() > 1 {
+        return Err(RecoveryError::AddressShared);
     }
     let dropped = match store.continue_alone(origin, note).await {
         Err(RecoveryError::Alone(_)) => DroppedNodes::default(),
@@ -67,7 +72,7 @@ async fn confirm(call: &Call) -> Answer {
     }
     match continue_alone(&app.store, &*app.node, call.origin(), call.reason()?).await {
         Ok(report) => failure::json(StatusCode::OK, &report),
-        Err(error @ RecoveryError::PeerAlive(_)) => {
+        Err(error @ (RecoveryError::PeerAlive(_) | RecoveryError::AddressShared)) => {
             Err(Failure::new(409, "node_alive", "Another node is up", error.to_message()))
         }
         Err(error) => {

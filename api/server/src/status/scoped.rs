@@ -140,6 +140,7 @@ pub(crate) fn limit_node(call: &Call, config: &Config, status: &mut NodeStatus) 
         flow_peers.clear();
     }
     if let Some(HaStatus {
+        has_duplicate_address: _,
         availability: _,
         held_down: _,
         realtime: _,

@@ -311,6 +311,7 @@ impl VirtualServerCounters {
             failures_total: totals.failures_total(),
             received_bytes_total: totals.received_bytes_total,
             sent_bytes_total: totals.sent_bytes_total,
+            unassigned_addresses: Vec::new(),
         }
     }
 

@@ -56,6 +56,7 @@ impl Ha {
             realtime: matches!(scheduling.realtime, Some(Ok(()))),
             memory_locked: scheduling.memory_locked,
             groups: groups.collect(),
+            has_duplicate_address: self.0.has_duplicate_address(),
             heartbeats: self.0.heartbeat_statuses(),
             problems: diagnostics.iter().map(|it| it.message.clone()).collect(),
             diagnostics,

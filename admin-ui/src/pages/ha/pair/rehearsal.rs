@@ -75,7 +75,7 @@ pub(super) fn draw(desk: Desk, is_ready: Signal<bool>, has_passed: RwSignal<bool
         seen.with(|it| it.iter().map(notice).collect_view())
     };
     view! {
-        <p class="quiet">{tr!("The test moves each address to the other node for 15 seconds and then back, which closes long-lived connections. It checks the ports of the virtual servers that exist, so repeat it after you add one. To test your network too, ping both addresses from a client meanwhile.")}</p>
+        <p class="quiet">{tr!("The test moves each address to the other node for 15 seconds and then back, which closes long-lived connections. The nodes check each other's virtual servers, so repeat it after you add one. A firewall can treat clients differently, so also open your sites at both addresses meanwhile.")}</p>
         <div><Button look=Look::Primary symbol=Symbol::Move busy disabled press text=tr!("Run the failover test") /></div>
         <Show when=move || busy.get()><p role="status">{tr!("Keep this page open until the addresses have moved back.")}</p></Show>
         <Show when=is_blocked><p class="quiet">{tr!("Fix the problems in step 2 first.")}</p></Show>
@@ -108,7 +108,7 @@ fn plan(desk: Desk) -> Vec<Move> {
         away.push(Move { group: group.name.clone(), to: None, is_only_after_fault: false });
         // A manual failover suspends failback, so a group that was on its standby is left on its preferred node.
         let is_only_after_fault =
-            group.next.as_ref() == group.spec.nodes.first() && group.spec.failback.enabled;
+            group.spec.failback.enabled && group.spec.nodes.first().is_some_and(|it| *it != owner);
         back.push(Move { group: group.name, to: Some(owner), is_only_after_fault });
     }
     away.extend(back);

@@ -31,7 +31,7 @@ pub(crate) enum Ca {
     },
     /// Stop trusting the old CA
     Finish {
-        /// Finish even if that cuts off nodes, workloads or tokens
+        /// Finish even if that cuts off nodes, stopped workloads or tokens
         #[arg(long)]
         force: bool,
     },

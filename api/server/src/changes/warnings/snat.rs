@@ -1,4 +1,4 @@
-//! Warns about changes after which the responses to a SNAT address no longer reach the node that has the connection.
+//! Warns about changes to floating addresses after which clients, or the responses to a SNAT address, no longer reach a node.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -21,6 +21,15 @@ pub(crate) fn warnings(before: &Config, after: &Config) -> Vec<Warning> {
         let warn = |code, message| Warning::about(code, Kind::VirtualServer, &server.name, message);
         let former = before.virtual_servers.get(&server.name).map(|it| &it.spec);
         let former = former.filter(|it| it.enabled);
+        let mut addresses = server.spec.addresses.iter();
+        if let Some(address) = addresses.find(|it| were.contains_key(it) && !are.contains_key(it)) {
+            let message = message!(
+                "warning.floating_address_removed",
+                "its address {address} will no longer be in a traffic group, so clients cannot connect to it",
+                address
+            );
+            warnings.push(warn("floating_address_removed", message));
+        }
         // Open connections keep the address that they started with.
         let used: BTreeSet<_> =
             former.into_iter().chain([&server.spec]).flat_map(sources).collect();
@@ -102,6 +111,11 @@ mod tests {
         assert!(warnings(&before, &config(&[1, 2, 3], &[9], &[3])).is_empty());
         assert_eq!(warnings(&before, &config(&[1, 3], &[9], &[2])).len(), 1);
         assert_eq!(warnings(&before, &config(&[1, 3], &[9], &[3])).len(), 1, "open connections");
+    }
+
+    #[test]
+    fn the_removal_of_a_virtual_servers_address_is_reported() {
+        assert_eq!(warnings(&config(&[1, 2], &[9], &[2]), &config(&[2], &[9], &[2])).len(), 1);
     }
 
     #[test]

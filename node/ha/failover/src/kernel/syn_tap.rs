@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use socket2::{Domain, SockFilter, Socket, Type};
 
+use super::half_open::TEST_TTL;
 use super::raw;
 
 const ETHERTYPE_IPV4: u16 = 0x0800;
@@ -93,6 +94,7 @@ fn filter(is_ipv6: bool) -> Vec<SockFilter> {
     program
 }
 
+/// None for a short packet, and for another node's test, which may have passed a few routers.
 fn parse(packet: &[u8]) -> Option<Syn> {
     fn at<const N: usize>(packet: &[u8], offset: usize) -> Option<[u8; N]> {
         packet.get(offset..)?.first_chunk().copied()
@@ -106,6 +108,9 @@ fn parse(packet: &[u8]) -> Option<Syn> {
             (at::<16>(packet, 8)?.into(), at::<16>(packet, 24)?.into(), IPV6_HEADER_BYTES as usize)
         }
     };
+    if (TEST_TTL - 8..=TEST_TTL).contains(&packet[if source.is_ipv4() { 8 } else { 7 }]) {
+        return None;
+    }
     Some(Syn {
         client: SocketAddr::new(source, u16::from_be_bytes(at(packet, tcp)?)),
         listener: SocketAddr::new(destination, u16::from_be_bytes(at(packet, tcp + 2)?)),

@@ -101,6 +101,12 @@ pub(crate) fn written(mac: MacAddress) -> String {
     mac.map(|byte| format!("{byte:02x}")).join(":")
 }
 
+impl Inner {
+    pub(crate) fn has_duplicate_address(&self) -> bool {
+        self.serving().duplicates.groups().next().is_some()
+    }
+}
+
 /// The addresses for which another host replies, with its MAC address. `devices` are those of this machine.
 pub(crate) async fn probe(
     targets: impl Iterator<Item = (&Device, IpAddr)>,

@@ -190,19 +190,26 @@ impl Watcher {
         };
         unproven.observe([&reached, &tried], is_own, now);
         let blocked = unproven.blocked(serving.inbound.untestable());
+        let exists = |it: SocketAddr| {
+            self.listeners.1.has(it) && floating().any(|own| own.address == it.ip())
+        };
+        let on_standby =
+            unproven.blocked_on_standby(&blocked, |it| exists(it).then(|| is_own(it)), now);
         self.unproven = unproven;
         serving.blocked.clear();
-        for server in config.virtual_servers.iter().filter(|_| !blocked.is_empty()) {
+        let has_any = !(blocked.is_empty() && on_standby.is_empty());
+        for server in config.virtual_servers.iter().filter(|_| has_any) {
             let own = Listeners::of([&server.spec]);
-            let addresses: Vec<_> =
-                blocked.iter().filter(|it| own.has(**it)).map(ToString::to_string).collect();
-            let (virtual_server, node) = (server.name.clone(), inner.node_name.clone());
-            let warning = (!addresses.is_empty()).then_some(HaProblem::ListenersBlocked {
-                virtual_server,
-                node,
-                addresses,
-            });
-            serving.blocked.extend(warning.map(Diagnostic::from));
+            for (listeners, is_owner) in [(&blocked, true), (&on_standby, false)] {
+                let addresses: Vec<_> =
+                    listeners.iter().filter(|it| own.has(**it)).map(ToString::to_string).collect();
+                let (virtual_server, node) = (server.name.clone(), inner.node_name.clone());
+                serving.blocked.push(Diagnostic::from(match is_owner {
+                    _ if addresses.is_empty() => continue,
+                    true => HaProblem::ListenersBlocked { virtual_server, node, addresses },
+                    false => HaProblem::StandbyBlocked { virtual_server, node, addresses },
+                }));
+            }
         }
         if self.has_failing_clients || !blocked.is_empty() {
             self.quiet_at = Some(now);

@@ -9,6 +9,8 @@ use std::time::{Duration, Instant};
 
 /// How long a listener is reported after the last failed attempt.
 const FAILURE_LIFE: Duration = Duration::from_secs(600);
+/// How much earlier than the group a listener's tests may end when the group moves away.
+const MOVE_TIME: Duration = Duration::from_secs(3);
 
 #[derive(Debug, Default)]
 pub(super) struct Unproven {
@@ -16,6 +18,8 @@ pub(super) struct Unproven {
     proven: BTreeSet<SocketAddr>,
     /// When a client last failed at each of the others.
     failed_at: BTreeMap<SocketAddr, Instant>,
+    /// When each listener was last reported as blocked.
+    blocked_at: BTreeMap<SocketAddr, Instant>,
 }
 
 impl Unproven {
@@ -45,5 +49,19 @@ impl Unproven {
         }
         untestable.extend(self.failed_at.keys());
         untestable
+    }
+
+    /// Takes in the listeners that are `blocked`, and returns those that were when this node gave them up. A standby cannot
+    /// be tested. `is_own` says whether this node owns a listener, and None means that it no longer exists.
+    pub(super) fn blocked_on_standby(
+        &mut self,
+        blocked: &BTreeSet<SocketAddr>,
+        is_own: impl Fn(SocketAddr) -> Option<bool>,
+        now: Instant,
+    ) -> BTreeSet<SocketAddr> {
+        self.blocked_at.extend(blocked.iter().map(|it| (*it, now)));
+        self.blocked_at
+            .retain(|it, at| is_own(*it).is_some_and(|is_own| !is_own || now - *at < MOVE_TIME));
+        self.blocked_at.keys().copied().filter(|it| is_own(*it) == Some(false)).collect()
     }
 }

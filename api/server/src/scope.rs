@@ -3,6 +3,7 @@
 //! Invariant: every route declares how it treats scoped accounts ([`Limited`]), and refuses them by default. Their
 //! reads go through [`seen`], and every edit passes [`check_command`] before it is proposed.
 
+mod discovery;
 mod domains;
 mod errors;
 mod escalation;
@@ -277,6 +278,7 @@ fn check_after(
         message!("scope.labels_required", "must match your account's scope ({scope})", scope)
     });
     mesh::check_identity(scope, after, was.is_none(), is, errors);
+    discovery::check_services(after, was, is, errors);
     let named = |resource: &AnyResource| resource.to_draft().references();
     // That a site is on a virtual server gives it no other right to it.
     let is_attachment = |it: &Reference| it.pointer.starts_with("/spec/virtual_servers/");

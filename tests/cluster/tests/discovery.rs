@@ -147,6 +147,35 @@ async fn no_request_is_lost_when_consul_restarts_or_all_its_instances_are_replac
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs Consul; run `cargo xtask discovery`"]
+async fn a_canary_needs_instances_of_its_own_that_consul_still_lists() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let (pair, consul, origins) = with_consul(&lab).await?;
+    let (canary, start) = (origins[2].http(), "rollout start shop next");
+    for (service, id) in [("shop", "shared"), ("next", "c")] {
+        register(&consul, service, id, canary).await?;
+    }
+    let services = json!([{ "source": "src", "service": "next" }]);
+    pair.cluster
+        .apply(&json!({ "pools": [{ "name": "next", "spec": { "services": services } }] }))
+        .await?;
+    pair.expect_members(&["a", "b", "shared"]).await?;
+    let shows = async |words: &str, text: &str| {
+        wait_for(text, LIMIT, async || pair.ctl(words).await.is_ok_and(|it| it.contains(text)))
+            .await
+    };
+    shows("get pool next", &canary.to_string()).await?;
+    let error = pair.ctl(start).await.err().context("the rollout has started")?;
+    ensure!(format!("{error:#}").contains("selects too"), "{error:#}");
+
+    deregister(&consul, "shared").await?;
+    wait_for("the rollout to start", LIMIT, async || pair.ctl(start).await.is_ok()).await?;
+    shows("rollout status shop", "running").await?;
+    deregister(&consul, "c").await?;
+    pair.expect_problem("rollout_canary_down", Some("next")).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Consul; run `cargo xtask discovery`"]
 async fn consul_instances_can_be_drained_and_the_last_ones_are_kept() -> Result<()> {
     let lab = Lab::loopback()?;
     let (pair, consul, origins) = with_consul(&lab).await?;

@@ -24,6 +24,10 @@ diagnoses! {
         WorkloadUnhealthy(Warning, "mesh_workload_unhealthy") { service: String, workload: String, reason: String }
         about Subject::new(Kind::MeshService, service);
         says "workload {workload} of mesh service {service} is unhealthy: {reason}";
+        /// Only standby workloads of a pool are healthy.
+        StandbyServing(Warning, "mesh_standby_serving") { service: String, pool: String }
+        about Subject::new(Kind::MeshService, service);
+        says "calls to pool {pool} of mesh service {service} go to a standby, because no other workload can take them";
         /// Sidecars that may still be serving are not connected to the cluster.
         SidecarsDisconnected(Warning, "mesh_sidecars_disconnected") { service: String, workloads: Vec<String> }
         about Subject::new(Kind::MeshService, service);

@@ -20,6 +20,10 @@ fn revert_field(
     if before == after {
         return current.cloned();
     }
+    // What the change has added goes, although someone has edited it since. It may be what makes the clients fail.
+    if before.is_none() && [after, current].iter().all(|it| it.is_some_and(Value::is_object)) {
+        return None;
+    }
     let all = [before, after, current];
     // An empty list is usually omitted.
     if all.iter().flatten().all(|it| it.is_array()) {
@@ -38,7 +42,7 @@ fn revert_field(
     Some(Value::Object(fields.collect::<Map<_, _>>()))
 }
 
-/// Reverts entry by entry. None if the entries cannot be told apart.
+/// Reverts entry by entry. None if two entries have the same key.
 fn revert_list(lists: [&[Value]; 3]) -> Option<Vec<Value>> {
     let keys = lists.map(|list| list.iter().map(key).collect::<Vec<_>>());
     let positions = keys.each_ref().map(|it| it.iter().zip(0..).collect::<BTreeMap<_, usize>>());
@@ -92,6 +96,12 @@ mod tests {
         let rules = [rule("deny", 1), rule("all", 1), rule("later", 1)];
         let expected = json!({ "a": 1, "b": 3, "c": 3, "rules": rules, "cidrs": ["y"] });
         assert_eq!(revert(&before, &after, &current), expected);
+    }
+
+    #[test]
+    fn an_added_entry_is_removed_although_it_was_edited() {
+        let [after, current] = ["", "edited"].map(|it| json!([{ "name": "bad", "note": it }]));
+        assert_eq!(revert(&json!([]), &after, &current), json!([]));
     }
 
     #[test]

@@ -16,6 +16,7 @@ pub(super) fn warnings(config: &Config, drafts: &[AnyDraft]) -> Vec<Warning> {
         _ => None,
     });
     let mut warnings = denied_ingress(config, drafts, &services);
+    warnings.extend(ignored_failback(config, drafts, &services));
     for draft in drafts {
         let AnyDraft::MeshService(draft) = draft else { continue };
         let mut warn = |code, other: &str, message| {
@@ -62,6 +63,37 @@ pub(super) fn warnings(config: &Config, drafts: &[AnyDraft]) -> Vec<Warning> {
                     name
                 );
                 warn("mesh_call_denied", name, message);
+            }
+        }
+    }
+    warnings
+}
+
+/// Pools of a service whose `failback` is false. Each caller chooses a workload on its own, so nothing holds them on a standby.
+fn ignored_failback(
+    config: &Config,
+    drafts: &[AnyDraft],
+    services: &BTreeMap<&str, &MeshServiceSpec>,
+) -> Vec<Warning> {
+    let mut warnings = Vec::new();
+    for (service, spec) in services {
+        let draft =
+            |kind, name: &str| drafts.iter().find(|it| it.kind() == kind && it.name() == name);
+        for name in &spec.pools {
+            let is_ignored = match draft(Kind::Pool, name) {
+                Some(AnyDraft::Pool(pool)) => !pool.spec.failback,
+                _ => {
+                    config.pools.get(name).is_some_and(|it| !it.spec.failback)
+                        && draft(Kind::MeshService, service).is_some()
+                }
+            };
+            if is_ignored {
+                let message = message!(
+                    "plan.mesh_failback_ignored",
+                    "failback has no effect in a mesh service, so calls return to a primary that recovers; run `ballastctl mesh \
+                     drain` for it before it starts again"
+                );
+                warnings.push(Warning::about("mesh_failback_ignored", Kind::Pool, name, message));
             }
         }
     }

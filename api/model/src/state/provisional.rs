@@ -56,7 +56,7 @@ pub struct ProvisionalChange {
     /// Affected resources that were changed again later. A rollback reverts those later changes too.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub changed_since: BTreeSet<ResourceRef>,
-    /// The affected resources that somebody else has edited, as they were just before that. A rollback keeps those edits.
+    /// The affected resources that someone else has edited, as they were just before that. A rollback keeps those edits.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     before_others: Vec<Edit>,
 }

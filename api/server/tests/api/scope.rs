@@ -58,6 +58,22 @@ async fn team_db(node: &Node, admin: &As) -> As {
 }
 
 #[tokio::test]
+async fn team_cannot_use_the_service_of_a_site_from_labels() {
+    let (node, admin, web) = teams().await;
+    let spec = json!({ "type": "docker", "url": "unix:///run/none.sock" });
+    let source = json!({ "labels": { "shared": "true" }, "spec": spec });
+    node.put(&admin, "/api/v1/discovery-sources/docker", source).await.expect(201);
+    let pool = |labels: Value, service: &str| json!({ "labels": labels, "spec": { "services": [{ "source": "docker", "service": service }] } });
+    let managed = pool(json!({ "ballast.lb/controller": "discovery" }), "wiki");
+    node.put(&admin, "/api/v1/pools/wiki", managed).await.expect(201);
+    for (service, status) in [("wiki", 422), ("shop", 201)] {
+        node.put(&web, "/api/v1/pools/new", pool(json!({ "team": "web" }), service))
+            .await
+            .expect(status);
+    }
+}
+
+#[tokio::test]
 async fn team_sees_only_its_own_and_shared_resources() {
     let (node, admin, web) = teams().await;
     let listed = node.get(&web, "/api/v1/pools").await.expect(200).json();

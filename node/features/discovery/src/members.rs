@@ -22,6 +22,8 @@ pub(crate) struct Members {
     pub(crate) held: BTreeSet<String>,
     /// Whether a UDP virtual server uses the pool.
     pub(crate) is_udp: bool,
+    /// Whether another service of the pool has a healthy instance, so that none that fails its checks needs to be kept.
+    pub(crate) has_others: bool,
     present: Vec<DiscoveredMember>,
     /// Each with the end of its drain, oldest first.
     leaving: Vec<(DiscoveredMember, Instant)>,
@@ -49,6 +51,7 @@ impl Members {
                     .iter()
                     .all(|it| it.instance != member.instance && it.address != member.address)
                     && condition(member) != Some(Condition::Maintenance)
+                    && !(self.has_others && condition(member) == Some(Condition::NotReady))
                     && !has_stopped(member)
                     && !is_reused(member, listing)
             });
@@ -150,6 +153,10 @@ impl Members {
         self.leaving.iter().map(end).min()
     }
 
+    pub(crate) fn has_healthy(&self) -> bool {
+        !self.is_empty && self.present.iter().any(|it| !self.held.contains(&it.instance))
+    }
+
     pub(crate) fn all(&self) -> Vec<DiscoveredMember> {
         self.present.iter().chain(self.leaving.iter().map(|it| &it.0)).cloned().collect()
     }
@@ -184,23 +191,26 @@ mod tests {
     /// service is the first letter of its name. A member that is leaving has a `-`.
     fn after(service: &PoolService, listings: &[&[(&str, u8, Condition)]]) -> (Members, String) {
         let mut members = Members { held: ["a9".to_owned()].into(), ..Members::default() };
-        for listing in listings {
-            let instances = listing.iter().map(|(name, last, condition)| Instance {
-                name: (*name).to_owned(),
-                service: name[..1].to_owned(),
-                tags: Vec::new(),
-                condition: *condition,
-                weight: u16::from(*last) * 250,
-                location: Location::Own([10, 0, 0, *last].into()),
-                port: Some(80),
-            });
-            let listing = Listing { instances: instances.collect(), ..Listing::default() };
-            members.update(service, &listing, Instant::now());
+        for instances in listings {
+            members.update(service, &listing(instances), Instant::now());
         }
         let names =
             members.all().into_iter().map(|it| it.instance + if it.is_leaving { "-" } else { "" });
         let names = names.collect::<Vec<_>>().join(" ");
         (members, names)
+    }
+
+    fn listing(listing: &[(&str, u8, Condition)]) -> Listing {
+        let instances = listing.iter().map(|(name, last, condition)| Instance {
+            name: (*name).to_owned(),
+            service: name[..1].to_owned(),
+            tags: Vec::new(),
+            condition: *condition,
+            weight: u16::from(*last) * 250,
+            location: Location::Own([10, 0, 0, *last].into()),
+            port: Some(80),
+        });
+        Listing { instances: instances.collect(), ..Listing::default() }
     }
 
     const BOTH: &[(&str, u8, Condition)] = &[("a1", 1, Ready), ("a2", 2, Ready), ("b1", 3, Ready)];
@@ -225,6 +235,15 @@ mod tests {
             after(&service, &[BOTH, &[("a1", 1, Maintenance), ("a2", 2, NotReady)]]).1,
             "a2 a1-"
         );
+    }
+
+    #[test]
+    fn a_failing_instance_is_not_kept_if_another_service_has_healthy_ones() {
+        let service = PoolService::new("s", "a");
+        let (mut members, _) = after(&service, &[BOTH]);
+        members.has_others = true;
+        members.update(&service, &listing(&[("a1", 1, NotReady)]), Instant::now());
+        assert_eq!(members.all().iter().map(|it| &*it.instance).collect::<Vec<_>>(), ["a2"]);
     }
 
     #[test]

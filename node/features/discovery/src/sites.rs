@@ -19,6 +19,9 @@ use ballast_model::{
 
 pub(crate) mod task;
 
+/// Marks a site that was disabled because its domains are not allowed. It is enabled again when they are.
+const SUSPENDED: &str = "ballast.lb/suspended";
+
 /// What the labels ask for, each with the name of its source.
 pub(crate) type Claims = BTreeSet<(SiteClaim, String)>;
 
@@ -136,7 +139,7 @@ impl Part {
 
 /// A scoped account can set the controller's label too, but only together with its own.
 fn is_own(labels: &Labels) -> bool {
-    *labels == own_labels()
+    labels.iter().filter(|it| it.0 != SUSPENDED).eq(&own_labels())
 }
 
 fn own_labels() -> Labels {
@@ -312,16 +315,28 @@ fn edits(config: &Config, name: &str, settings: &LabelSites, parts: &BTreeSet<Pa
                     .iter()
                     .any(|domain| !settings.domains.iter().any(|it| covers(it, domain)))
             };
-            let Some(revoked) = site.filter(is_revoked) else { return Vec::new() };
-            let mut disabled = revoked.spec.clone();
-            disabled.enabled = false;
-            return put(name, site, disabled, AnyDraft::Site).into_iter().collect();
+            let Some(revoked) = site.filter(|it| it.spec.enabled).filter(is_revoked) else {
+                return Vec::new();
+            };
+            let mut draft = revoked.to_draft();
+            draft.spec.enabled = false;
+            draft.labels.insert(SUSPENDED.to_owned(), "true".to_owned());
+            let edit = Edit::put(AnyDraft::Site(draft), &revoked.uid);
+            return vec![edit.only_if(Precondition::Revision(revoked.revision))];
         }
         return site.map(delete).into_iter().chain(pool.map(delete)).collect();
     }
     let mut site_spec = site.map_or_else(|| new_site(name), |it| it.spec.clone());
     (site_spec.domains, site_spec.virtual_servers, site_spec.acme) =
         (domains, settings.virtual_servers.clone(), settings.acme.clone());
+    let is_allowed = |domain: &String| settings.domains.iter().any(|it| covers(it, domain));
+    if site.is_some_and(|it| it.labels.contains_key(SUSPENDED)) {
+        site_spec.domains.retain(is_allowed);
+        if site_spec.domains.is_empty() {
+            return Vec::new();
+        }
+        site_spec.enabled = true;
+    }
     let mut pool_spec = pool.map_or_else(new_pool, |it| it.spec.clone());
     pool_spec.services.retain(|it| it.service != name || sources.contains(&&it.source));
     for source in sources {

@@ -103,7 +103,8 @@ impl Watcher {
         self.task.abort();
     }
 
-    pub(crate) fn statuses(&self) -> Vec<DiscoveryStatus> {
+    /// What this node sees of each source.
+    pub fn statuses(&self) -> Vec<DiscoveryStatus> {
         self.report.borrow().sources.clone()
     }
 }
@@ -199,11 +200,18 @@ impl Task {
     fn update(&mut self, now: Instant) -> Option<Instant> {
         let results = self.feeds.iter_mut().map(|(key, feed)| (key, feed.take(key)));
         let results: BTreeMap<_, _> = results.collect();
-        for entry in self.entries.values_mut() {
+        let healthy = self
+            .entries
+            .iter()
+            .filter(|it| it.1.members.as_ref().is_some_and(Members::has_healthy));
+        let healthy: Vec<_> = healthy.map(|it| it.0.clone()).collect();
+        for (key, entry) in &mut self.entries {
             let Some((Some(result), is_changed)) = results.get(&entry.feed) else { continue };
             let members = entry.members.get_or_insert_default();
             members.held.clone_from(&entry.held);
             members.is_udp = entry.is_udp;
+            let of_pool = &healthy[healthy.partition_point(|it| it.0 < key.0)..];
+            members.has_others = of_pool.iter().take(2).any(|it| it.0 == key.0 && it != key);
             let Ok(listing) = result else { continue };
             if std::mem::take(&mut entry.is_new) || *is_changed {
                 members.update(&entry.service, listing, now);

@@ -61,9 +61,11 @@ pub fn features(
             deliveries,
         }),
         Box::new(Backups::new(config.map(|it| &*it.state_dir))),
-        Box::new(Rollouts::new(
-            traffic.map(|it| (Arc::clone(&it.records.counters), it.plane.pools())),
-        )),
+        Box::new(Rollouts::new(traffic.map(|it| {
+            let watcher = Arc::clone(&it.discovery);
+            let sources: ballastd_rollouts::Sources = Box::new(move || watcher.statuses());
+            (Arc::clone(&it.records.counters), it.plane.pools(), sources)
+        }))),
         Box::new(Notify::new(config.map(|it| &*it.state_dir))),
     ])
 }

@@ -13,6 +13,9 @@ const PASS_Z: f64 = 2.0;
 const FAIL_Z: f64 = 3.5;
 /// Fewer errors than this never cause a rollback.
 const ERROR_MIN_COUNT: u64 = 5;
+/// How far the canary's share of 4xx responses may exceed the stable pool's, unless the limit for errors is higher. Clients
+/// cause most of them, so the limit is wide.
+const REFUSAL_LIMIT: f64 = 0.1;
 /// Each pool must have served this many requests before the canary passes, or before its response time fails it.
 const SERVED_MIN_COUNT: u64 = 100;
 /// A canary may be slow for this long at the start of a step, while its caches and connections warm up.
@@ -25,6 +28,9 @@ const SLACK_US: f64 = 1_000.0;
 pub(crate) struct Counts {
     pub(crate) request_count: u64,
     pub(crate) error_count: u64,
+    /// Responses with a 4xx status.
+    #[serde(default)]
+    pub(crate) refused_count: u64,
     /// A histogram of the response times.
     pub(crate) buckets: [u64; BUCKET_COUNT],
     pub(crate) sum_us: u64,
@@ -49,8 +55,8 @@ pub(crate) enum Verdict {
 pub(crate) fn decide(settings: &RolloutSettings, sample: &Sample) -> Verdict {
     let (error_limit, step_s) =
         (settings.max_error_increase_percent / 100.0, u64::from(settings.step_s));
-    if sample.canary.error_count >= ERROR_MIN_COUNT && sample.error_increase(FAIL_Z).0 > error_limit
-    {
+    let (refusals, refusal_limit) = (sample.with_refusals(), error_limit.max(REFUSAL_LIMIT));
+    if sample.exceeds(error_limit) || refusals.exceeds(refusal_limit) {
         return Verdict::TooManyErrors;
     }
     if sample.canary.served_count().min(sample.stable.served_count()) < SERVED_MIN_COUNT {
@@ -60,8 +66,9 @@ pub(crate) fn decide(settings: &RolloutSettings, sample: &Sample) -> Verdict {
     if sample.duration_s >= WARM_UP_S.min(step_s) && excess_us > FAIL_Z * error_us {
         return Verdict::TooSlow;
     }
-    let is_within_limits =
-        sample.error_increase(PASS_Z).1 < error_limit && excess_us < -PASS_Z * error_us;
+    let is_within_limits = sample.error_increase(PASS_Z).1 < error_limit
+        && refusals.error_increase(PASS_Z).1 < refusal_limit
+        && excess_us < -PASS_Z * error_us;
     if is_within_limits && sample.duration_s >= step_s { Verdict::Pass } else { Verdict::Wait }
 }
 
@@ -73,12 +80,28 @@ impl Sample {
         self.canary = self.canary.combine(&other.canary, u64::saturating_add);
     }
 
+    /// The evidence. It counts 4xx responses as errors if the canary has clearly too many of them.
     pub(crate) fn comparison(&self) -> PoolComparison {
+        let refusals = Some(self.with_refusals()).filter(|it| it.exceeds(REFUSAL_LIMIT));
+        let Self { duration_s, stable, canary } = refusals.unwrap_or(*self);
         let mut comparison = PoolComparison::default();
-        comparison.duration_s = self.duration_s;
-        (comparison.stable, comparison.canary) =
-            (self.stable.measurement(), self.canary.measurement());
+        comparison.duration_s = duration_s;
+        (comparison.stable, comparison.canary) = (stable.measurement(), canary.measurement());
         comparison
+    }
+
+    /// The same sample, with 4xx responses as errors too.
+    fn with_refusals(&self) -> Self {
+        let [stable, canary] = [self.stable, self.canary].map(|it| Counts {
+            error_count: it.error_count.saturating_add(it.refused_count),
+            ..it
+        });
+        Self { stable, canary, ..*self }
+    }
+
+    /// Whether the canary's error rate is clearly more than `limit` above the stable pool's.
+    fn exceeds(&self, limit: f64) -> bool {
+        self.canary.error_count >= ERROR_MIN_COUNT && self.error_increase(FAIL_Z).0 > limit
     }
 
     /// The interval of the canary's error rate minus the stable pool's (Newcombe 1998, method 10).
@@ -109,6 +132,7 @@ impl Counts {
         Self {
             request_count: operation(self.request_count, other.request_count),
             error_count: operation(self.error_count, other.error_count),
+            refused_count: operation(self.refused_count, other.refused_count),
             buckets: std::array::from_fn(|i| operation(self.buckets[i], other.buckets[i])),
             sum_us: operation(self.sum_us, other.sum_us),
         }

@@ -1,5 +1,7 @@
 //! The routes that start, show and control the rollout of a site.
 
+use std::collections::BTreeSet;
+
 use axum::http::{Method, StatusCode};
 use ballast_api::base::failure::{self, Answer, Failure};
 use ballast_api::base::schema::{schema, schema_of};
@@ -10,9 +12,12 @@ use ballast_api::peers::reports::reports;
 use ballast_clock::now_ms;
 use ballast_model::spec::policy::Action;
 use ballast_model::spec::site::rollout::{Rollout, RolloutAction, RolloutSettings, RolloutState};
-use ballast_model::{AnyDraft, AnyResource, FieldErrors, Kind, Message, Role, SiteSpec, message};
+use ballast_model::status::{NodeReport, NodeStatus};
+use ballast_model::{
+    AdminState, AnyDraft, AnyResource, FieldErrors, Kind, Message, Role, SiteSpec, message,
+};
 
-use crate::windows::gather;
+use crate::windows::{gather, is_abandoned};
 
 const PATH: &str = "/api/v1/sites/{name}/rollout";
 const PARAMETERS: &[&str] = &["dry_run", "note", "wait", "wait_timeout_ms"];
@@ -86,6 +91,9 @@ async fn show(call: &Call) -> Answer {
 async fn start(call: &Call) -> Answer {
     let settings: RolloutSettings = call.json()?;
     let snapshot = call.fresh_snapshot().await?;
+    let config = &snapshot.state.config;
+    let is_discovered = config.pools.get(&settings.pool).is_some_and(|it| it.spec.has_discovery());
+    let nodes = if is_discovered { reports(&call.app, config).await } else { Vec::new() };
     change(call, |site| {
         if let Some(other) =
             site.rollout.as_ref().filter(|it| RolloutAction::Abort.applies_to(it.state))
@@ -105,6 +113,18 @@ async fn start(call: &Call) -> Answer {
             || ballast_model::validate::unknown_reference(Kind::Pool, &settings.pool),
         );
         let stable_pool = stable_pool(site, &settings, &mut errors);
+        if let Some(pool) = &stable_pool
+            && let Some(member) = shared_member(&nodes, pool, &settings.pool)
+        {
+            let message = message!(
+                "rollout.shared_member",
+                "has the member {member}, which pool {pool} selects too, so a rollback would leave it in service; give each \
+                 pool its own service or tags",
+                member,
+                pool
+            );
+            errors.push("pool", "not_allowed", message);
+        }
         match stable_pool.filter(|_| errors.is_empty()) {
             Some(pool) => site.set_rollout(Rollout::new(settings.clone(), pool), now_ms()),
             None => return Err(Failure::invalid(errors)),
@@ -112,6 +132,16 @@ async fn start(call: &Call) -> Answer {
         Ok(())
     })
     .await
+}
+
+/// A member of the canary that the stable pool has besides its own. Pools with the same members may differ in their settings.
+fn shared_member<'a>(nodes: &'a [NodeReport], stable: &str, canary: &str) -> Option<&'a String> {
+    let [stable, canary] = [stable, canary].map(|pool| {
+        let members = nodes.iter().flat_map(|it| &it.status).flat_map(|it| &it.members);
+        let serving = members.filter(|it| it.pool == pool && it.admin_state == AdminState::Enabled);
+        serving.map(|it| &it.address).collect::<BTreeSet<_>>()
+    });
+    stable.intersection(&canary).next().copied().filter(|_| !stable.is_subset(&canary))
 }
 
 /// The pool that `settings` would replace. Reports an error if there is none, or if no request can reach it.
@@ -156,8 +186,12 @@ async fn check_destination(call: &Call, action: RolloutAction) -> Answer<()> {
         _ => return Ok(()),
     };
     let nodes = reports(&call.app, &call.app.snapshot().state.config).await;
-    let mut outages = nodes.iter().flat_map(|it| &it.status).flat_map(|it| &it.pool_outages);
-    if !outages.any(|it| it.pool == *pool) {
+    let canary = snapshot.state.config.pools.get(pool).filter(|_| action == RolloutAction::Advance);
+    let is_out = |status: &NodeStatus| {
+        status.pool_outages.iter().any(|it| it.pool == *pool)
+            || canary.is_some_and(|it| is_abandoned(pool, &it.spec, &status.discovery))
+    };
+    if !nodes.iter().flat_map(|it| &it.status).any(is_out) {
         return Ok(());
     }
     let (resource, warning) = (

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use ballast_api::context::app::App;
+use ballast_api::peers::reports::reports;
 use ballast_clock::now_ms;
 use ballast_model::check::{CheckFailure, FailedCheck};
 use ballast_model::spec::site::rollout::RolloutSettings;
@@ -18,6 +19,7 @@ use tokio::time::sleep;
 
 use crate::analysis::{Sample, Verdict, decide};
 use crate::periods::{self, Periods};
+use crate::windows::is_abandoned;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 /// How long before its deadline an undecided change is rolled back here, so that the rollback has the evidence.
@@ -49,12 +51,19 @@ async fn check(app: &App, change: &ProvisionalChange) {
     // Calls between sidecars are not in the metrics history.
     let mut is_complete =
         affected.iter().all(|it| !matches!(it.kind, Kind::Mesh | Kind::MeshService));
+    is_complete &= has_current_members(app, config, &affected).await;
+    let (history, at_s) = (app.store.history().await, change.at_ms / 1_000);
+    let undone = snapshot.state.cluster.undone.iter().filter_map(|undone| {
+        let made = history.records().rev().find(|it| it.index == undone.index)?;
+        Some(made.at_ms / 1_000..undone.undone_at_ms / 1_000)
+    });
+    let before = periods::baseline(at_s, &undone.collect::<Vec<_>>());
     let mut measured = Vec::new();
     for resource in
         affected.into_iter().filter(|it| matches!(it.kind, Kind::Site | Kind::VirtualServer))
     {
         let (periods, has_all_nodes) =
-            periods::read(app, config, &resource, change.at_ms / 1_000).await;
+            periods::read(app, config, &resource, (before.clone(), at_s)).await;
         is_complete &= has_all_nodes;
         measured.push((resource, periods));
     }
@@ -85,6 +94,26 @@ async fn check(app: &App, change: &ProvisionalChange) {
         Ok(_) => tracing::info!(change = index, "{note}"),
         Err(error) => tracing::warn!(change = index, %error, "cannot settle a change"),
     }
+}
+
+/// Whether no affected pool lives on the members that it had before. A wrong URL, token or tag causes no errors at first.
+async fn has_current_members(app: &App, config: &Config, affected: &BTreeSet<ResourceRef>) -> bool {
+    let pools = affected.iter().filter(|it| it.kind == Kind::Pool);
+    let pools: Vec<_> = pools
+        .filter_map(|it| config.pools.get(&it.name))
+        .filter(|it| !it.spec.services.is_empty())
+        .collect();
+    if pools.is_empty() {
+        return true;
+    }
+    reports(app, config).await.iter().flat_map(|it| &it.status).all(|status| {
+        let has_failed =
+            |name: &str| status.discovery.iter().any(|it| it.name == name && !it.is_connected);
+        pools.iter().all(|pool| {
+            !is_abandoned(&pool.name, &pool.spec, &status.discovery)
+                && !pool.spec.services.iter().any(|it| has_failed(&it.source))
+        })
+    })
 }
 
 /// The resources of a change, and all that use them. A change to the cluster's network affects every virtual server.
@@ -153,7 +182,7 @@ mod tests {
     fn minute([success_count, refused_count, error_count]: [u64; 3]) -> Period {
         let request_count = success_count + refused_count + error_count;
         Period {
-            counts: Counts { request_count, error_count, ..Counts::default() },
+            counts: Counts { request_count, error_count, refused_count, ..Counts::default() },
             success_count,
             sampled_s: 60,
         }
@@ -182,7 +211,13 @@ mod tests {
         assert_eq!(cause(&[(idle, [0, 0, 50])], true), Some(CheckFailure::Errors));
         assert_eq!(
             cause(&[(busy, busy), ([200, 0, 0], [0, 200, 0])], true),
+            Some(CheckFailure::Errors)
+        );
+        assert_eq!(cause(&[(busy, busy), ([200, 0, 0], idle)], true), Some(CheckFailure::Traffic));
+        assert_eq!(
+            cause(&[(busy, busy), ([5, 0, 0], [0, 4, 0])], true),
             Some(CheckFailure::Traffic)
         );
+        assert_eq!(cause(&[(busy, busy), ([0, 5, 0], [0, 4, 0])], true), None);
     }
 }

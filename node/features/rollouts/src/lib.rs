@@ -23,6 +23,7 @@ use ballast_api::context::route::Route;
 use ballast_api::{Feature, TaskGroup};
 use ballast_balance::PoolMap;
 use ballast_clock::now_ms;
+use ballast_model::discovery::DiscoveryStatus;
 use ballast_model::spec::site::rollout::{Rollout, RolloutSettings, RolloutState};
 use ballast_model::status::{NodeReport, NodeStatus};
 use ballast_model::{Config, Kind, Resource, SiteSpec, State};
@@ -35,6 +36,10 @@ use utoipa::OpenApi;
 use crate::windows::Windows;
 
 type Site = Resource<SiteSpec>;
+/// Returns what this node sees of its discovery sources.
+pub type Sources = Box<dyn Fn() -> Vec<DiscoveryStatus> + Send + Sync>;
+/// What a traffic node measures.
+pub type Traffic = (Arc<CounterRegistry>, watch::Receiver<PoolMap>, Sources);
 
 /// Automatic canary releases.
 pub struct Rollouts {
@@ -44,8 +49,8 @@ pub struct Rollouts {
 
 impl Rollouts {
     /// A witness has no pools to measure, but as the leader it still controls the rollouts.
-    pub fn new(traffic: Option<(Arc<CounterRegistry>, watch::Receiver<PoolMap>)>) -> Self {
-        Self { windows: traffic.map(|(counters, pools)| Arc::new(Windows::new(counters, pools))) }
+    pub fn new(traffic: Option<Traffic>) -> Self {
+        Self { windows: traffic.map(|it| Arc::new(Windows::new(it))) }
     }
 }
 

@@ -16,12 +16,16 @@ use crate::analysis::{Counts, Sample};
 
 /// The length of the period before the change.
 const BEFORE_S: u64 = 5 * 60;
+/// How far back that period is looked for.
+const SEARCH_S: u64 = 30 * 60;
 /// Of the time after the change, at most the latest hour is read.
 const AFTER_MAX_S: u64 = 60 * 60;
 /// With fewer requests, the period before the change says nothing.
 const BEFORE_MIN_COUNT: u64 = 100;
 /// With fewer expected successes, a drop in the traffic may be chance.
 const EXPECTED_MIN_COUNT: f64 = 30.0;
+/// On a quiet site, this many requests show a change from mostly successes to none.
+const QUIET_MIN_COUNT: u64 = 3;
 
 /// What all nodes have served in some time.
 #[derive(Clone, Copy, Debug, Default)]
@@ -55,16 +59,39 @@ impl Periods {
         let rate = self.before.success_count as f64 / self.before.sampled_s.max(1) as f64;
         // What was deleted is no longer sampled.
         let expected = rate * self.after.sampled_s.max(self.duration_s / 2) as f64;
-        expected >= EXPECTED_MIN_COUNT && (self.after.success_count as f64) < expected / 2.0
+        let Self { before, after, .. } = self;
+        expected >= EXPECTED_MIN_COUNT && (after.success_count as f64) < expected / 2.0
+            || before.success_count > before.counts.request_count / 2
+                && after.counts.request_count >= QUIET_MIN_COUNT
+                && after.success_count == 0
     }
 }
 
-/// The periods around a change at `at_s`, and whether every traffic node has reported.
+/// The period to compare with: the longest one before `at_s`, up to [`BEFORE_S`], in which no change was in effect that has
+/// been rolled back. Of several, the latest. `undone` has the times of those changes.
+pub(crate) fn baseline(at_s: u64, undone: &[Range<u64>]) -> Range<u64> {
+    let step_s = u64::from(SAMPLE_INTERVAL_S);
+    // The step in which a change was made or rolled back belongs to no period.
+    let floor = |it: u64| it - it % step_s;
+    let ends = undone
+        .iter()
+        .map(|it| it.start)
+        .filter(|it| (at_s.saturating_sub(SEARCH_S)..at_s).contains(it));
+    let periods = ends.chain([at_s]).map(floor).map(|end| {
+        let earlier = undone.iter().filter(|it| floor(it.start) < end);
+        let start =
+            earlier.map(|it| floor(it.end) + step_s).fold(end.saturating_sub(BEFORE_S), u64::max);
+        start.min(end)..end
+    });
+    periods.max_by_key(|it| (it.end - it.start, it.end)).unwrap_or_default()
+}
+
+/// The periods `before` a change at `at_s` and after it, and whether every traffic node has reported.
 pub(crate) async fn read(
     app: &App,
     config: &Config,
     resource: &ResourceRef,
-    at_s: u64,
+    (before, at_s): (Range<u64>, u64),
 ) -> (Periods, bool) {
     let (now_s, step_s) = (now_ms() / 1_000, u64::from(SAMPLE_INTERVAL_S));
     let is_site = resource.kind == Kind::Site;
@@ -73,7 +100,6 @@ pub(crate) async fn read(
         is_site || config.virtual_servers.get(&key).is_none_or(|it| it.spec.protocol.is_http());
     // The step in which the change was made belongs to neither period.
     let edge_s = at_s - at_s % step_s;
-    let before = edge_s.saturating_sub(BEFORE_S)..edge_s;
     let after = (edge_s + step_s).max(now_s.saturating_sub(AFTER_MAX_S))..now_s;
     let [before, after] = [before, after].map(|range| period(app, config, (&key, is_http), range));
     let ((before, has_all), (after, still_has_all)) = tokio::join!(before, after);
@@ -125,10 +151,23 @@ fn add_up(columns: &Columns, is_http: bool) -> Period {
     let counts = Counts {
         request_count: success_count + error_count + responses(&["4xx"]),
         error_count,
+        refused_count: responses(&["4xx"]),
         buckets: std::array::from_fn(|it| {
             sum(&names::bucket(names::LATENCY, upper_bound_us(it), longest_us))
         }),
         sum_us: of(names::LATENCY, names::SUM),
     };
     Period { counts, success_count, sampled_s }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_baseline_leaves_out_changes_that_were_rolled_back() {
+        assert_eq!(baseline(9_000, &[]), 8_700..9_000);
+        assert_eq!(baseline(9_000, &[8_000..8_100, 8_200..8_300]), 8_700..9_000);
+        assert_eq!(baseline(9_000, &[8_700..8_800, 8_900..8_960]), 8_400..8_700);
+    }
 }

@@ -11,8 +11,9 @@ use axum::{Json, Router};
 use ballast_api::context::app::App;
 use ballast_balance::PoolMap;
 use ballast_clock::now_ms;
+use ballast_model::discovery::DiscoveryStatus;
 use ballast_model::spec::site::rollout::Rollout;
-use ballast_model::{Config, NodeRole};
+use ballast_model::{Config, NodeRole, PoolSpec};
 use ballast_telemetry::{CounterRegistry, FailureReason};
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
@@ -20,7 +21,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::analysis::{Counts, Sample};
-use crate::{Rollouts, Site, rollouts};
+use crate::{Rollouts, Site, Sources, Traffic, rollouts};
 
 /// Path below `/peer/v1/`.
 const PEER_REPORT: &str = "rollouts/report";
@@ -32,6 +33,7 @@ type Step = (String, u64);
 pub(crate) struct Windows {
     counters: Arc<CounterRegistry>,
     pools: watch::Receiver<PoolMap>,
+    discovery: Sources,
     open: Mutex<BTreeMap<Step, Window>>,
 }
 
@@ -54,8 +56,8 @@ pub(crate) struct Report {
 }
 
 impl Windows {
-    pub(crate) fn new(counters: Arc<CounterRegistry>, pools: watch::Receiver<PoolMap>) -> Self {
-        Self { counters, pools, open: Mutex::default() }
+    pub(crate) fn new((counters, pools, discovery): Traffic) -> Self {
+        Self { counters, pools, discovery, open: Mutex::default() }
     }
 
     /// Opens a window for each step that has begun, and closes the others.
@@ -84,11 +86,15 @@ impl Windows {
         let serves = |pool: &str| {
             self.pools.borrow().get(pool).is_some_and(|it| it.has_available(1, now_ms()))
         };
+        let canary_pool = self.pools.borrow().get(&canary.0).cloned();
+        let is_ready = serves(&canary.0)
+            && !canary_pool
+                .is_some_and(|it| is_abandoned(&canary.0, it.spec(), &(self.discovery)()));
         let duration_s = opened_at.elapsed().as_secs();
         Some(Report {
             sample: Sample { duration_s, stable: since(stable), canary: since(canary) },
-            is_ready: serves(&canary.0),
-            is_down: !serves(&canary.0) && serves(&stable.0),
+            is_ready,
+            is_down: !is_ready && serves(&stable.0),
         })
     }
 
@@ -100,6 +106,7 @@ impl Windows {
         Counts {
             request_count: outcomes.count + unserved,
             error_count: outcomes.failed_count + unserved,
+            refused_count: totals.responses[3],
             buckets: totals.response.buckets,
             sum_us: totals.response.sum_us,
         }
@@ -108,6 +115,15 @@ impl Windows {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<Step, Window>> {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Whether the pool has only members that were kept after their source stopped listing them as healthy.
+pub(crate) fn is_abandoned(pool: &str, spec: &PoolSpec, sources: &[DiscoveryStatus]) -> bool {
+    let services = sources.iter().flat_map(|it| &it.services);
+    let empty_count = services.filter(|it| it.pool == pool && it.is_empty).count();
+    spec.members.is_empty()
+        && spec.dns_members.is_empty()
+        && empty_count >= spec.services.len().max(1)
 }
 
 fn step(site: &Site, rollout: &Rollout) -> Step {

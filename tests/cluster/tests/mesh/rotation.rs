@@ -137,7 +137,7 @@ async fn a_rotation_waits_for_a_sidecar_that_does_not_respond_and_can_be_cancele
         rotation.is_ok_and(|it| it.waiting_workloads == ["db/db-1"])
     })
     .await?;
-    ensure!(client.finish_mesh_ca_rotation(false).await.is_err());
+    ensure!(client.finish_mesh_ca_rotation(true).await.is_err(), "force has cut it off");
     client.cancel_mesh_ca_rotation().await?;
     db.sidecar.signal(rustix::process::Signal::CONT)?;
     ensure!(client.mesh_status().await?.ca_fingerprint == old);

@@ -66,6 +66,14 @@ async fn a_standby_gets_calls_only_while_no_other_workload_can() -> Result<()> {
         shop.cluster.client().drain_workload("orders", name, false).await?;
     }
     wait_for("the standby to serve", LIMIT, is_standby).await?;
+    let status = shop.cluster.status().await?;
+    ensure!(status.diagnostics.iter().any(|it| it.code == "mesh_standby_serving"), "{status:?}");
+    let file = json!({ "pools": [{ "name": "orders", "spec": { "failback": false, "priority_min_members": 1 } }] });
+    let path = shop.cluster.operator().dir()?.join("failback.json");
+    std::fs::write(&path, file.to_string())?;
+    let plan =
+        shop.cluster.ctl().run(["apply", "--dry-run", "-f", &path.to_string_lossy()]).await?;
+    ensure!(plan.contains("failback has no effect"), "{plan}");
     shop.cluster.client().enable_workload("orders", "orders-1").await?;
     wait_for("the other workload to serve", LIMIT, async || !is_standby().await).await?;
     for _ in 0..20 {
@@ -112,5 +120,13 @@ async fn a_rule_can_allow_one_site_and_no_other_can_pass_for_it() -> Result<()> 
         let status = shop.cluster.client().mesh_status().await.unwrap_or_default();
         status.edges.iter().any(|it| it.from == "site/store" && it.calls_per_s > 0.0)
     })
-    .await
+    .await?;
+
+    let service = json!({ "pools": ["orders"], "allow": [{ "from": ["site/store"] }] });
+    shop.cluster
+        .apply(&json!({ "mesh_services": [{ "name": "orders", "spec": service }] }))
+        .await?;
+    let problems = shop.cluster.status().await?.problems.join("\n");
+    ensure!(problems.contains("calls from site/blog") && !problems.contains("store"), "{problems}");
+    Ok(())
 }

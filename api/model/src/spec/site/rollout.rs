@@ -104,7 +104,8 @@ pub struct PoolComparison {
 pub struct PoolMeasurement {
     /// Requests that were served or that failed.
     pub request_count: u64,
-    /// Requests that got a 5xx status or a gRPC server error, were cut short, or found no member.
+    /// Requests that got a 5xx status or a gRPC server error, were cut short, or found no member. Includes those with a
+    /// 4xx status if the canary had clearly more of them.
     pub error_count: u64,
     /// Average time to the first byte of a response, in microseconds.
     pub average_us: u64,

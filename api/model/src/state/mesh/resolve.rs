@@ -13,6 +13,7 @@ use crate::config::{Config, Table};
 use crate::log::mesh::{Workload, WorkloadState};
 use crate::spec::mesh_service::MeshServiceSpec;
 use crate::spec::pool::http2::MemberProtocol;
+use crate::spec::pool::member_down::OnMemberDown;
 use crate::spec::pool::{AdminState, MemberSpec, PoolSpec};
 use crate::state::State;
 
@@ -110,8 +111,8 @@ impl State {
         let mut config = self.config.clone();
         for service in self.config.mesh_services.iter() {
             for pool in service.spec.pools.iter().filter_map(|name| self.config.pools.get(name)) {
-                let members =
-                    members(by_pool.remove(&(&service.name, &pool.name)).unwrap_or_default());
+                let workloads = by_pool.remove(&(&service.name, &pool.name)).unwrap_or_default();
+                let members = members(workloads, pool.spec.on_member_down);
                 let has_standby = members.iter().any(|it| it.priority > 0);
                 let spec = PoolSpec {
                     members,
@@ -180,17 +181,21 @@ fn application_pools(
     pools.collect()
 }
 
-/// A workload that is cut off stays as a member that is forced offline, which closes the connections to it.
-fn members(mut workloads: Vec<(&Workload, SocketAddr)>) -> Vec<MemberSpec> {
-    workloads.retain(|(it, _)| it.state() == WorkloadState::Healthy || it.is_cut_off());
+/// A workload that is cut off stays as a member that is forced offline, which closes the connections to it. With `reset`,
+/// so does one that fails its health checks.
+fn members(mut workloads: Vec<(&Workload, SocketAddr)>, on_down: OnMemberDown) -> Vec<MemberSpec> {
+    let is_closed = |it: &Workload| {
+        it.is_cut_off() || on_down == OnMemberDown::Reset && it.state() == WorkloadState::Unhealthy
+    };
+    workloads.retain(|(it, _)| it.state() == WorkloadState::Healthy || is_closed(it));
     // An address belongs to the workload that became healthy there last.
-    workloads.sort_by_key(|(it, _)| (it.is_cut_off(), u64::MAX - it.since_ms));
+    workloads.sort_by_key(|(it, _)| (is_closed(it), u64::MAX - it.since_ms));
     let mut addresses = BTreeSet::new();
     workloads.retain(|(_, address)| addresses.insert(*address));
     let has_standby = workloads.iter().any(|(it, _)| it.registration.standby);
     let members = workloads.into_iter().map(|(workload, address)| {
         let admin_state = match workload.drained {
-            _ if workload.is_cut_off() => AdminState::ForcedOffline,
+            _ if is_closed(workload) => AdminState::ForcedOffline,
             true => AdminState::Disabled,
             false => AdminState::Enabled,
         };

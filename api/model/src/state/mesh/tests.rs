@@ -145,6 +145,12 @@ fn only_healthy_workloads_of_the_pools_own_service_are_members() {
     assert_eq!(members(&state, "orders"), [("a".to_owned(), AdminState::Enabled)]);
     assert_eq!(members(&state, "billing"), []);
 
+    let mut resetting = state.clone();
+    put(&mut resetting.config.pools, "orders", json!({ "on_member_down": "reset" }));
+    register(&mut resetting, "a", 3, WorkloadState::Unhealthy, "orders");
+    let closed = members(&resetting, "orders");
+    assert!(!closed.is_empty() && closed.iter().all(|it| it.1 == AdminState::ForcedOffline));
+
     register(&mut state, "a", 1, WorkloadState::Offline, "orders");
     assert_eq!(members(&state, "orders").len(), 1, "a stale session changed the registration");
     revoke(&mut state, "a");

@@ -71,7 +71,7 @@ impl State {
         undo(if is_valid { merged } else { Vec::new() })
     }
 
-    /// The edit that takes `change` out of a resource, which was like `after` when somebody else first edited it.
+    /// The edit that takes `change` out of a resource, which was like `after` when someone else first edited it.
     fn merged(&self, change: &ProvisionalChange, after: &Edit) -> Option<Edit> {
         let resource = after.resource();
         let before = self.with_current_states(

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use ballast_model::diagnostic::{MeshProblem, SiteProblem};
 use ballast_model::plan::needs::{self, Need};
+use ballast_model::spec::mesh_service::SITE_CALLER;
 use ballast_model::spec::site::SiteSpec;
-use ballast_model::{Config, Diagnostic, INGRESS, Kind, Persistence};
+use ballast_model::{Config, Diagnostic, Kind, Persistence};
 
 use super::Fault;
 
@@ -42,7 +43,7 @@ pub(super) fn problems(
     problems.collect()
 }
 
-/// Sites that use one of the `closed` pools, each of which belongs to a mesh service that does not admit them.
+/// Sites that use one of the `closed` pools, whose mesh services do not admit `ingress`, without a rule of their own.
 pub(super) fn denied_by_mesh(
     config: &Config,
     closed: &BTreeMap<Need<'_>, &String>,
@@ -54,11 +55,11 @@ pub(super) fn denied_by_mesh(
             else {
                 continue;
             };
-            let cause = MeshProblem::CallsDenied {
-                service: (*service).clone(),
-                caller: INGRESS.to_owned(),
+            let caller = format!("{SITE_CALLER}{name}");
+            if config.mesh_services.get(service).is_some_and(|it| it.spec.admits(&caller)) {
+                continue;
             }
-            .into();
+            let cause = MeshProblem::CallsDenied { service: (*service).clone(), caller }.into();
             problems.push(
                 SiteProblem::Unserved {
                     sites: vec![name.to_owned()],

@@ -153,6 +153,11 @@ fn an_edited_site_keeps_its_settings_and_is_never_deleted() {
         true,
     );
     assert!(!config.sites.get("shop").unwrap().spec.enabled, "its domain is no longer allowed");
+    let allowed = with(&config, Kind::DiscoverySource, source("a", "*.test"));
+    for (config, is_enabled) in [(config, false), (allowed, true)] {
+        let (config, _) = apply(&config, &["a shop www.test"], false);
+        assert_eq!(config.sites.get("shop").unwrap().spec.enabled, is_enabled);
+    }
 }
 
 #[test]

@@ -94,3 +94,15 @@ fn nothing_is_decided_without_traffic_or_while_both_pools_fail() {
     let sample = Sample { duration_s: 3_600, stable: failing, canary: failing };
     assert_eq!(decide(&settings, &sample), Verdict::Wait);
 }
+
+#[test]
+fn a_canary_fails_if_it_refuses_clearly_more_requests() {
+    let pool = |refused_count| Counts { request_count: 1_000, refused_count, ..Counts::default() };
+    for (stable, canary, verdict, shown_count) in
+        [(0, 1_000, Verdict::TooManyErrors, 1_000), (300, 320, Verdict::Pass, 0)]
+    {
+        let sample = Sample { duration_s: 3_600, stable: pool(stable), canary: pool(canary) };
+        assert_eq!(decide(&RolloutSettings::new("canary"), &sample), verdict);
+        assert_eq!(sample.comparison().canary.error_count, shown_count);
+    }
+}

@@ -48,7 +48,7 @@ pub(super) fn routes() -> [Route; 3] {
                 let schema = serde_json::json!({ "type": "boolean", "default": false });
                 (name == "force").then_some((
                     schema,
-                    "Finish even if nodes, workloads or tokens still need the old CA",
+                    "Finish even if nodes, stopped workloads or tokens still need the old CA",
                 ))
             })
             .answers_with("204", "The mesh has only the new CA", None),
@@ -137,6 +137,14 @@ async fn finish(call: &Call) -> Answer {
     let Some(rotation) = current.rotation(&call.app).await else {
         return Ok(failure::no_content());
     };
+    if let Some(workload) = rotation.waiting_workloads.first() {
+        return Err(conflict(message!(
+            "mesh.ca_workload_waiting",
+            "workload {workload} is running and still needs the old CA ({count} in all); reconnect or upgrade its sidecar, or revoke it",
+            workload,
+            count = rotation.waiting_workloads.len()
+        )));
+    }
     let count = rotation.obstacles().count();
     if !call.flag("force")? && (count > 0 || rotation.step != MeshCaStep::Switched) {
         let named: Vec<_> =

@@ -49,10 +49,26 @@ pub(crate) async fn problems(app: &App, state: &State, nodes: &[NodeReport]) -> 
             });
             rotating.into_iter().chain((left_days < CA_WARNING_DAYS).then_some(expiring))
         });
-    let faults = not_listening.chain(of_cas).chain(of_workloads(&status)).collect();
+    let faults =
+        not_listening.chain(of_cas).chain(on_standby(state)).chain(of_workloads(&status)).collect();
     let [causes, faults] = [outages(state, &status), faults]
         .map(|it: Vec<_>| it.into_iter().take(LISTED_MAX_COUNT).map(Diagnostic::from).collect());
     Problems { causes, faults, ..Problems::default() }
+}
+
+fn on_standby(state: &State) -> impl Iterator<Item = MeshProblem> {
+    let mut pools = BTreeMap::new();
+    let workloads = state.mesh.workloads.values();
+    for workload in workloads.filter(|it| it.state() == WorkloadState::Healthy && !it.drained) {
+        for membership in workload.memberships(&state.config) {
+            *pools.entry((membership.service, membership.pool)).or_insert(true) &=
+                workload.registration.standby;
+        }
+    }
+    pools.into_iter().filter(|it| it.1).map(|((service, pool), _)| MeshProblem::StandbyServing {
+        service: service.clone(),
+        pool: pool.clone(),
+    })
 }
 
 fn outages(state: &State, status: &MeshStatus) -> Vec<MeshProblem> {

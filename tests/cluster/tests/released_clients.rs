@@ -16,7 +16,8 @@ const LIMIT: Duration = Duration::from_secs(60);
 /// Resources by kind, in an order in which they can be created.
 const RESOURCES: &str = include_str!("released_clients/resources.json");
 /// Added settings that only the server writes, or that belong to a resource that only the server creates.
-const SET_BY_SERVER: [&str; 6] = [
+const SET_BY_SERVER: [&str; 7] = [
+    "/spec/ca_generation",
     "/spec/voter",
     "/spec/password_sealed",
     "/spec/given_states",

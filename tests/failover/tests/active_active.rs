@@ -114,16 +114,17 @@ async fn a_node_that_is_reloaded_behind_a_new_firewall_gives_up_its_group() -> R
         world.wait_for_holder(address, index).await?;
         probes.push(patient_client(&world.client, address).await?);
     }
-    // The listeners are tested every 2 s.
-    probes[0].wait_for_answers(100, LIMIT).await?;
-    let chain =
-        "add table inet t; add chain inet t c { type filter hook input priority 0; policy drop; }";
+    // Connection tracking starts first. It would otherwise take the heartbeat's connection for a new one, and drop it.
+    let chain = "add table inet t; add chain inet t c { type filter hook input priority 0; }";
     let (operator, node) = (world.cluster.operator().ip(), world.cluster.nodes[0].host());
     // The test's operator may use the API. Connection tracking would take an advertisement for a reply.
     let rules =
         ["iif lo", &format!("ip saddr {operator}"), "meta l4proto != 112 ct state established"];
     let rules = rules.map(|it| format!("add rule inet t c {it} accept"));
     nft(node, &format!("{chain}; {}", rules.join("; "))).await?;
+    // The listeners are tested every 2 s.
+    probes[0].wait_for_answers(100, LIMIT).await?;
+    nft(node, "add chain inet t c { policy drop; }").await?;
     world.cluster.nodes[0].upgrade(LIMIT).await?;
     ensure!(world.holders(addresses[1])? == [1], "the reload has made a second owner");
     world.wait_for_holder(addresses[0], 1).await?;

@@ -169,7 +169,7 @@ async fn a_canary_needs_instances_of_its_own_that_consul_still_lists() -> Result
 
     deregister(&consul, "shared").await?;
     wait_for("the rollout to start", LIMIT, async || pair.ctl(start).await.is_ok()).await?;
-    shows("rollout status shop", "running").await?;
+    shows("rollout status shop -o json", "\"running\"").await?;
     deregister(&consul, "c").await?;
     pair.expect_problem("rollout_canary_down", Some("next")).await
 }

@@ -23,12 +23,15 @@ mod files;
 mod lists;
 mod places;
 mod strings;
+mod syntax;
 mod tagged;
 mod yaml;
 
 use external::{Absent, ExternalValue, References, Resolver};
 use files::Source;
 use places::Places;
+use syntax::{documents, is_empty};
+pub(crate) use syntax::{only_names_kinds, yaml_documents};
 pub(crate) use tagged::Tagged;
 use yaml::Document;
 
@@ -561,44 +564,6 @@ fn kind_of(resource: &Value) -> Option<Kind> {
     let kinds = Kind::ALL.iter().copied().filter(|kind| kind.is_declarable());
     let mut fitting = kinds.filter(|kind| json::read_draft(*kind, resource.clone(), "").is_ok());
     fitting.next().filter(|_| fitting.next().is_none())
-}
-
-fn is_empty(source: &Source) -> bool {
-    json::decode(&source.bytes).is_ok_and(|text| text.trim().is_empty())
-}
-
-/// Whether the file at `path` holds nothing but empty lists.
-pub(crate) fn only_names_kinds(path: &Path) -> bool {
-    let Ok(bytes) = std::fs::read(path) else { return false };
-    let is_empty_list = |value: &Value| value.as_array().is_some_and(Vec::is_empty);
-    documents(&Source { path: path.to_owned(), bytes }).is_ok_and(|documents| {
-        documents
-            .iter()
-            .all(|it| it.value.as_object().is_some_and(|lists| lists.values().all(is_empty_list)))
-    })
-}
-
-/// Parses a file as JSON or YAML.
-fn documents(source: &Source) -> Result<Vec<Document>, json::JsonError> {
-    let text = json::decode(&source.bytes)?;
-    let extension = source.path.extension().unwrap_or_default().to_string_lossy().to_lowercase();
-    let start = text.trim_start();
-    let is_json = match extension.as_str() {
-        // Some `.json` files actually contain YAML.
-        "json" => !start.starts_with(|c: char| c.is_alphabetic() || c == '-'),
-        "yaml" | "yml" => false,
-        _ => start.starts_with(['{', '[']),
-    };
-    match json::parse(&text) {
-        Ok(value) => Ok(vec![Document { value, places: places::of_json(&text) }]),
-        Err(error) if is_json || start.is_empty() => Err(error),
-        Err(_) => yaml::parse(&text),
-    }
-}
-
-/// Parses YAML text into its documents.
-pub(crate) fn yaml_documents(text: &str) -> Result<Vec<Value>, json::JsonError> {
-    Ok(yaml::parse(text)?.into_iter().map(|document| document.value).collect())
 }
 
 /// Whether advice on YAML's types, which quotes the value, helps with this error and reveals no secret.

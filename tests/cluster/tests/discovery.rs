@@ -256,6 +256,7 @@ async fn labels_create_a_site_within_the_allowed_domains() -> Result<()> {
     let sites = json!({ "domains": ["*.test"], "virtual_servers": ["http"], "delete_after_s": 1 });
     let pair =
         Pair::start(&lab, json!({ "type": "docker", "url": podman.url(), "sites": sites })).await?;
+    let without_sites = pair.cluster.status().await?.index;
     podman
         .run_origin(
             "a",
@@ -272,6 +273,7 @@ async fn labels_create_a_site_within_the_allowed_domains() -> Result<()> {
     let file = pair.cluster.operator().dir()?.join("all.yaml");
     std::fs::write(&file, pair.ctl("export").await?)?;
     pair.ctl(&format!("apply --prune -f {}", file.display())).await?;
+    pair.ctl(&format!("rollback --to {without_sites} --yes")).await?;
     let error = pair.ctl("delete site shop").await.err().context("the site was deleted")?;
     ensure!(format!("{error:#}").contains("a container still asks"), "{error:#}");
     expect_no_loss(load).await?;

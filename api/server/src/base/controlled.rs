@@ -2,10 +2,12 @@
 //!
 //! Invariant: operations on the whole configuration leave them alone, unless the caller selects them.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ballast_model::plan::{Plan, PlanAction, Warning};
 use ballast_model::spec::discovery_source;
+use ballast_model::spec::site::certificate_name;
 use ballast_model::{AnyDraft, Config, Edit, EditAction, Kind, Message, message};
 
 use crate::base::failure::{Answer, Failure};
@@ -79,6 +81,26 @@ pub(crate) fn spare(config: &Config, plan: &mut Plan) {
     plan.items.retain(|it| {
         it.action != PlanAction::Delete
             || owner(config, it.resource.kind, &it.resource.name).is_none()
+    });
+}
+
+/// Removes from a rollback the deletions of what labels have created, unless it also deletes what that may depend on.
+pub(crate) fn spare_label_sites(config: &Config, edits: &mut Vec<Edit>) {
+    let is_deletion = |it: &Edit| matches!(it.action, EditAction::Delete);
+    let is_needed =
+        |kind| matches!(kind, Kind::DiscoverySource | Kind::VirtualServer | Kind::AcmeAccount);
+    if edits.iter().any(|it| is_deletion(it) && is_needed(it.kind)) {
+        return;
+    }
+    let is_created = |kind, name: &str| {
+        owner(config, kind, name).is_some_and(|it| it == discovery_source::CONTROLLER)
+    };
+    let sites = config.sites.iter().filter(|it| is_created(Kind::Site, &it.name));
+    let certificates: BTreeSet<_> = sites.map(|it| certificate_name(&it.name)).collect();
+    edits.retain(|it| {
+        !is_deletion(it)
+            || !(is_created(it.kind, &it.name)
+                || it.kind == Kind::Certificate && certificates.contains(&it.name))
     });
 }
 

@@ -19,6 +19,7 @@ use ballast_model::{
 use ballast_raft_store::{ClusterKey, History, NotKept, Record};
 
 use crate::base::blocking::heavy;
+use crate::base::controlled;
 use crate::base::failure::{self, Answer, Failure};
 use crate::changes::prepare::seal_if_changed;
 use crate::changes::warnings::warnings;
@@ -249,6 +250,9 @@ pub(crate) async fn roll_back(call: &Call) -> Answer {
     let (keys, seen) = (call.app.store.keys().clone(), call.scope().clone());
     let planned = heavy(ALWAYS_HEAVY, move || {
         let mut edits = history.edits_back_to(&snapshot, to, only.as_ref())?;
+        if only.is_none() {
+            controlled::spare_label_sites(&snapshot.state.config, &mut edits);
+        }
         seal_with_current_key(&keys, &snapshot.state.config, &mut edits);
         Ok::<_, NotKept>((plan_of(&scope::seen(&seen, snapshot), &edits), edits))
     });

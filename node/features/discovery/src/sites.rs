@@ -216,14 +216,16 @@ fn bypass(config: &Config, service: &str, source: &str) -> Option<Message> {
     let url = |name: &str| config.discovery_sources.get(name).map(|it| &it.spec.url);
     let is_same = |it: &PoolService| it.service == service && url(&it.source) == url(source);
     let is_new = config.pools.get(service).is_none();
-    let is_open = config.sites.get(service).is_some_and(|it| it.spec.protections.is_empty());
+    let is_open = config.sites.get(service).is_none_or(|it| it.spec.protections.is_empty());
+    // By its own pool, a route or a rollout.
     let is_protected = |pool: &str| {
-        config.sites.iter().any(|it| it.spec.pool == pool && !it.spec.protections.is_empty())
+        let protected = config.sites.iter().filter(|it| !it.spec.protections.is_empty());
+        protected
+            .flat_map(|it| it.spec.references())
+            .any(|it| it.target.kind == Kind::Pool && it.target.name == pool)
     };
     let pool = config.pools.iter().find(|pool| {
-        pool.name != service
-            && pool.spec.services.iter().any(is_same)
-            && (is_new || is_open && is_protected(&pool.name))
+        pool.spec.services.iter().any(is_same) && (is_new || is_open && is_protected(&pool.name))
     })?;
     Some(message!(
         "discovery.service_in_use",
@@ -309,20 +311,7 @@ fn edits(config: &Config, name: &str, settings: &LabelSites, parts: &BTreeSet<Pa
                 }
         });
         if is_site_edited || is_pool_edited {
-            let is_revoked = |site: &&Resource<SiteSpec>| {
-                site.spec
-                    .domains
-                    .iter()
-                    .any(|domain| !settings.domains.iter().any(|it| covers(it, domain)))
-            };
-            let Some(revoked) = site.filter(|it| it.spec.enabled).filter(is_revoked) else {
-                return Vec::new();
-            };
-            let mut draft = revoked.to_draft();
-            draft.spec.enabled = false;
-            draft.labels.insert(SUSPENDED.to_owned(), "true".to_owned());
-            let edit = Edit::put(AnyDraft::Site(draft), &revoked.uid);
-            return vec![edit.only_if(Precondition::Revision(revoked.revision))];
+            return site.and_then(|it| suspend_or_resume(it, settings)).into_iter().collect();
         }
         return site.map(delete).into_iter().chain(pool.map(delete)).collect();
     }
@@ -348,6 +337,22 @@ fn edits(config: &Config, name: &str, settings: &LabelSites, parts: &BTreeSet<Pa
         .into_iter()
         .chain(put(name, pool, pool_spec, AnyDraft::Pool))
         .collect()
+}
+
+/// Disables a site without containers while its domains are not allowed, and enables it again when they are.
+fn suspend_or_resume(site: &Resource<SiteSpec>, settings: &LabelSites) -> Option<Edit> {
+    let is_allowed =
+        site.spec.domains.iter().all(|domain| settings.domains.iter().any(|it| covers(it, domain)));
+    let mut draft = site.to_draft();
+    if is_allowed {
+        draft.labels.remove(SUSPENDED)?;
+    } else if site.spec.enabled {
+        draft.labels.insert(SUSPENDED.to_owned(), "true".to_owned());
+    } else {
+        return None;
+    }
+    draft.spec.enabled = is_allowed;
+    Some(Edit::put(AnyDraft::Site(draft), &site.uid).only_if(Precondition::Revision(site.revision)))
 }
 
 fn new_site(pool: &str) -> SiteSpec {

@@ -155,8 +155,10 @@ fn an_edited_site_keeps_its_settings_and_is_never_deleted() {
     assert!(!config.sites.get("shop").unwrap().spec.enabled, "its domain is no longer allowed");
     let allowed = with(&config, Kind::DiscoverySource, source("a", "*.test"));
     for (config, is_enabled) in [(config, false), (allowed, true)] {
-        let (config, _) = apply(&config, &["a shop www.test"], false);
-        assert_eq!(config.sites.get("shop").unwrap().spec.enabled, is_enabled);
+        for (claims, is_over) in [(&["a shop www.test"][..], false), (&[], true)] {
+            let (config, _) = apply(&config, claims, is_over);
+            assert_eq!(config.sites.get("shop").unwrap().spec.enabled, is_enabled);
+        }
     }
 }
 
@@ -166,4 +168,20 @@ fn a_source_that_loses_its_sites_setting_deletes_nothing() {
     let plain = json!({ "name": "a", "spec": { "type": "docker", "url": "unix:///run/d.sock" } });
     let (config, _) = apply(&with(&config, Kind::DiscoverySource, plain), &[], true);
     assert_eq!(domains(&config, "shop"), "shop.test");
+}
+
+#[test]
+fn a_site_is_withdrawn_while_a_protected_site_uses_its_pool() {
+    let claims = ["a next next.test"];
+    let (config, _) = apply(&config(), &claims, true);
+    let site = json!({
+        "domains": ["staff.test"], "virtual_servers": ["http"], "pool": "next",
+        "protections": [{ "name": "office", "allow_sources": ["192.0.2.0/24"] }],
+    });
+    let mut config = with(&config, Kind::Site, json!({ "name": "staff", "spec": site }));
+    for _ in 0..2 {
+        let (next, refusals) = apply(&config, &claims, true);
+        assert_eq!((domains(&next, "next"), refusals.len()), (String::new(), 1));
+        config = next;
+    }
 }

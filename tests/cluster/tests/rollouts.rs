@@ -286,10 +286,24 @@ async fn an_abort_does_not_return_to_a_pool_without_members() -> Result<()> {
     shop.expect("a=b", "v2").await
 }
 
-/// Moves the site to `v2` with a confirmed commit that checks itself. Returns the status and the site's pool afterward.
-async fn apply_checked(canary: impl FnOnce(&mut Behavior)) -> Result<(ClusterStatus, String)> {
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_canary_takes_all_clients_while_the_stable_pool_is_down() -> Result<()> {
     let lab = Lab::loopback()?;
-    let mut shop = Shop::start(Cluster::one_node(&lab).await?, canary).await?;
+    let mut shop = Shop::start(Cluster::one_node(&lab).await?, |_| {}).await?;
+    shop.roll_out().await?;
+    shop.wait_until(|it| it.state == RolloutState::Running).await?;
+    shop.file["pools"][0]["spec"]["members"] = json!([]);
+    shop.cluster.apply(&shop.file).await?;
+    shop.expect("a=b", "v2").await
+}
+
+/// Moves the site to `v2` with a confirmed commit that checks itself. Returns the status and the site's pool afterward.
+async fn apply_checked(failure_percent: f64) -> Result<(ClusterStatus, String)> {
+    let lab = Lab::loopback()?;
+    let mut shop =
+        Shop::start(Cluster::one_node(&lab).await?, |it| it.failure_percent = failure_percent)
+            .await?;
+    shop.cluster.use_node(0).await?;
     let load = shop.load(0);
     // Enough for a whole step of the metrics history.
     wait_for("traffic before the change", LIMIT, async || load.count() > 3_500).await?;
@@ -298,15 +312,29 @@ async fn apply_checked(canary: impl FnOnce(&mut Behavior)) -> Result<(ClusterSta
     (options.confirm_within_ms, options.write.auto_confirm) = (Some(80_000), true);
     let client = shop.cluster.client();
     client.apply_with(&shop.file, &options).await?;
+    let path = shop.cluster.operator().dir()?.join("shop.json");
+    std::fs::write(&path, shop.file.to_string())?;
+    let path = path.to_string_lossy();
+    let is_left_at_most =
+        async |ms| client.unconfirmed().await.is_ok_and(|it| it.iter().all(|it| it.left_ms <= ms));
+    if failure_percent == 0.0 {
+        // A pipeline that runs again waits for the pending change. The test's commands may take a minute at most.
+        wait_for("the last 50 s", LIMIT, async || is_left_at_most(50_000).await).await?;
+        let again = ["apply", "-f", &path, "--confirm-within", "80s", "--auto-confirm", "--wait"];
+        shop.cluster.ctl().run(again).await?;
+        ensure!(client.unconfirmed().await?.is_empty());
+    }
     wait_for("the check", LIMIT, async || client.unconfirmed().await.is_ok_and(|it| it.is_empty()))
         .await?;
-    Ok((client.status().await?, client.get::<ballast_model::SiteSpec>("shop").await?.spec.pool))
+    let pool = client.get::<ballast_model::SiteSpec>("shop").await?.spec.pool;
+    let plan = shop.cluster.ctl().run(["apply", "-f", &path, "--dry-run"]).await?;
+    ensure!(plan.contains("which was rolled back") == (pool == "v1"), "{plan}");
+    Ok((client.status().await?, pool))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_checked_commit_confirms_itself_or_is_rolled_back_with_the_evidence() -> Result<()> {
-    let (good, bad) =
-        tokio::try_join!(apply_checked(|_| {}), apply_checked(|it| it.failure_percent = 10.0))?;
+    let (good, bad) = tokio::try_join!(apply_checked(0.0), apply_checked(10.0))?;
     ensure!(good.1 == "v2", "{:?}", good.0.problems);
     let has_evidence =
         bad.0.problems.iter().any(|it| it.contains("more requests to sites/shop failed"));

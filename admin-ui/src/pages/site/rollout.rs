@@ -94,7 +94,7 @@ fn button(page: Page, action: RolloutAction) -> Option<AnyView> {
     let (text, is_allowed) = match action {
         RolloutAction::Pause => (tr!("Pause rollout"), is_operator),
         RolloutAction::Resume => (tr!("Resume rollout"), is_operator),
-        RolloutAction::Advance => (tr!("Skip this check"), page.may_change.get()),
+        RolloutAction::Advance => (tr!("Go to next step"), page.may_change.get()),
         RolloutAction::Abort => (tr!("Abort rollout"), is_operator),
         RolloutAction::Finish => (tr!("Finish rollout"), page.may_change.get()),
     };

@@ -228,8 +228,16 @@ impl Apply {
             output.print(&format!("{text}{outcome}{reminder}"))?;
         }
         carried_out(&written.not_applied)?;
-        if self.auto_confirm && self.wait && report.applied {
-            super::unconfirmed::await_check(&client, report.index).await?;
+        if self.auto_confirm && self.wait && !self.dry_run {
+            let own = report.applied.then_some(report.index);
+            // An earlier run may have made part of the change, or all of it.
+            let is_declared = |it: &_| report.plan.items.iter().any(|item| item.resource == *it);
+            let earlier = client.unconfirmed().await?.into_iter().filter(|it| {
+                it.auto_confirm && Some(it.change) != own && it.resources.iter().any(is_declared)
+            });
+            for change in own.into_iter().chain(earlier.map(|it| it.change)) {
+                super::unconfirmed::await_check(&client, change).await?;
+            }
         }
         let has_changes = !(report.plan.is_empty() && newer.is_empty());
         if self.detailed_exitcode && has_changes { Err(Failure::Differs) } else { Ok(()) }

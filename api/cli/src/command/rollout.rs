@@ -9,7 +9,7 @@ use ballast_model::spec::site::rollout::{
 };
 use clap::{Args, Subcommand};
 
-use super::unconfirmed::duration_ms;
+use super::unconfirmed::{duration_ms, with_retries};
 use super::{Context, print_written, write_options};
 use crate::failure::Failure;
 use crate::output::{Table, note};
@@ -18,8 +18,6 @@ use crate::text::safe;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// While nothing changes, `--watch` reports the measurements after every this many polls.
 const PROGRESS_POLL_COUNT: u32 = 30;
-/// `--watch` outlasts a leader change, and gives up after this many failed polls in a row.
-const FAILURE_MAX_COUNT: u32 = 30;
 
 /// Move a site or route to another pool in steps, with automatic rollback
 #[derive(Debug, Subcommand)]
@@ -166,7 +164,7 @@ async fn watch(
     site: &str,
     mut rollout: rollout::Rollout,
 ) -> Result<rollout::Rollout, Failure> {
-    let (mut poll_count, mut failure_count) = (0_u32, 0);
+    let mut poll_count = 0_u32;
     while rollout.state.is_active() {
         if poll_count.is_multiple_of(PROGRESS_POLL_COUNT) {
             let canary = rollout.comparison.unwrap_or_default().canary;
@@ -179,21 +177,11 @@ async fn watch(
         }
         tokio::time::sleep(POLL_INTERVAL).await;
         poll_count += 1;
-        match client.rollout(site).await {
-            Ok(next) => {
-                if next.changed_at_ms != rollout.changed_at_ms {
-                    poll_count = 0;
-                }
-                (rollout, failure_count) = (next, 0);
-            }
-            Err(error)
-                if error.status().is_none_or(|it| it >= 500)
-                    && failure_count < FAILURE_MAX_COUNT =>
-            {
-                failure_count += 1;
-            }
-            Err(error) => return Err(error.into()),
+        let next = with_retries(async || client.rollout(site).await).await?;
+        if next.changed_at_ms != rollout.changed_at_ms {
+            poll_count = 0;
         }
+        rollout = next;
     }
     Ok(rollout)
 }

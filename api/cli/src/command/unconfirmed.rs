@@ -12,6 +12,8 @@ use crate::output::note;
 use crate::text::{safe, utc};
 use crate::times;
 
+const RETRY_MAX_COUNT: u32 = 30;
+
 /// Confirm a change made with --confirm-within, so that it is not rolled back
 #[derive(Debug, Args)]
 pub(crate) struct Confirm {
@@ -84,10 +86,27 @@ async fn waiting(client: &Client, named: Option<u64>) -> Result<u64, Failure> {
     }
 }
 
+/// Repeats a request while the cluster is unavailable, so that a long wait outlasts a failover or a leader change.
+pub(super) async fn with_retries<T>(
+    request: impl AsyncFn() -> Result<T, ClientError>,
+) -> Result<T, ClientError> {
+    for _ in 0..RETRY_MAX_COUNT {
+        match request().await {
+            Err(error) if error.status().is_none_or(|it| it >= 500) => {
+                tokio::time::sleep(Duration::from_secs(1)).await;
+            }
+            other => return other,
+        }
+    }
+    request().await
+}
+
 /// Waits until a change is no longer pending. Fails if it was rolled back.
 pub(super) async fn await_check(client: &Client, change: u64) -> Result<(), Failure> {
     let mut turn_count = 0;
-    while let Some(waiting) = client.unconfirmed().await?.into_iter().find(|it| it.change == change)
+    let pending = async || client.unconfirmed().await;
+    while let Some(waiting) =
+        with_retries(&pending).await?.into_iter().find(|it| it.change == change)
     {
         if turn_count % 15 == 0 {
             note(&format!("checking the traffic; at most {} s left", waiting.left_ms / 1_000));
@@ -96,9 +115,9 @@ pub(super) async fn await_check(client: &Client, change: u64) -> Result<(), Fail
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
     // It is no longer pending, so this changes nothing. The refusal says how it has ended.
-    match client.confirm(change).await {
+    match with_retries(async || client.confirm(change).await).await {
         Err(ClientError::Problem(problem)) if problem.code == "change_undone" => {
-            let problems = client.status().await?.diagnostics;
+            let problems = with_retries(async || client.status().await).await?.diagnostics;
             let is_evidence = |it: &&Diagnostic| {
                 it.code == "change_failed_check"
                     && it.parameters.get("change") == Some(&change.into())

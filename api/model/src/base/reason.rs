@@ -163,7 +163,7 @@ pub enum CheckFailure {
     Errors,
     /// Requests took longer.
     Latency,
-    /// Fewer than half as many requests succeeded.
+    /// Clearly fewer requests succeeded.
     Traffic,
     /// There was too little traffic to tell, or a node did not report.
     Inconclusive,

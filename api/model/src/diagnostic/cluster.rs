@@ -192,8 +192,8 @@ diagnoses! {
             why = match cause {
                 CheckFailure::Errors => phrase!("more requests to {resource} failed", resource),
                 CheckFailure::Latency => phrase!("requests to {resource} took longer", resource),
-                CheckFailure::Traffic => phrase!("fewer than half as many requests to {resource} succeeded", resource),
-                CheckFailure::Inconclusive => phrase!("there was too little traffic to tell, or part of it could not be measured"),
+                CheckFailure::Traffic => phrase!("clearly fewer requests to {resource} succeeded", resource),
+                CheckFailure::Inconclusive => phrase!("there was too little traffic to tell, a node did not report, or a discovery source failed or listed no instance"),
             };
         /// A certificate's private key was exposed to everyone with read access to the configuration.
         KeyExposed(Warning, "certificate_key_exposed") { certificate: String }

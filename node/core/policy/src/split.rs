@@ -57,10 +57,10 @@ impl Split {
             .map(|(pool, _)| pool)
     }
 
-    /// The stable pool, if `pool` is the canary of a rollout.
+    /// The other pool of a rollout. A canary that has no share yet takes over nothing.
     pub fn fallback_of(&self, pool: PoolIndex) -> Option<PoolIndex> {
-        let [(canary, _), (stable, _)] = *self.shares else { return None };
-        (self.has_canary && pool == canary).then_some(stable)
+        let [(canary, percent), (stable, _)] = *self.shares else { return None };
+        (self.has_canary && percent > 0).then_some(if pool == canary { stable } else { canary })
     }
 
     /// The pool for a request; `random` is drawn evenly from all numbers.

@@ -16,6 +16,8 @@ const ERROR_MIN_COUNT: u64 = 5;
 /// How far the canary's share of 4xx responses may exceed the stable pool's, unless the limit for errors is higher. Clients
 /// cause most of them, so the limit is wide.
 const REFUSAL_LIMIT: f64 = 0.1;
+/// The same for 3xx responses. A canary that loops, or that sends everyone to the sign-in page, causes no errors.
+const REDIRECT_LIMIT: f64 = 0.25;
 /// Each pool must have served this many requests before the canary passes, or before its response time fails it.
 const SERVED_MIN_COUNT: u64 = 100;
 /// A canary may be slow for this long at the start of a step, while its caches and connections warm up.
@@ -31,6 +33,9 @@ pub(crate) struct Counts {
     /// Responses with a 4xx status.
     #[serde(default)]
     pub(crate) refused_count: u64,
+    /// Responses with a 3xx status.
+    #[serde(default)]
+    pub(crate) redirect_count: u64,
     /// A histogram of the response times.
     pub(crate) buckets: [u64; BUCKET_COUNT],
     pub(crate) sum_us: u64,
@@ -55,20 +60,21 @@ pub(crate) enum Verdict {
 pub(crate) fn decide(settings: &RolloutSettings, sample: &Sample) -> Verdict {
     let (error_limit, step_s) =
         (settings.max_error_increase_percent / 100.0, u64::from(settings.step_s));
-    let (refusals, refusal_limit) = (sample.with_refusals(), error_limit.max(REFUSAL_LIMIT));
-    if sample.exceeds(error_limit) || refusals.exceeds(refusal_limit) {
+    let levels = sample.levels(error_limit);
+    if levels.iter().any(|(sample, limit)| sample.exceeds(*limit)) {
         return Verdict::TooManyErrors;
     }
     if sample.canary.served_count().min(sample.stable.served_count()) < SERVED_MIN_COUNT {
         return Verdict::Wait;
     }
     let (excess_us, error_us) = sample.time_excess(settings.max_latency_increase_percent);
-    if sample.duration_s >= WARM_UP_S.min(step_s) && excess_us > FAIL_Z * error_us {
+    // A pool that fails many of its requests is often fast, so its response time is no yardstick.
+    let is_repair = levels[1].0.error_increase(FAIL_Z).1 < -REFUSAL_LIMIT;
+    if !is_repair && sample.duration_s >= WARM_UP_S.min(step_s) && excess_us > FAIL_Z * error_us {
         return Verdict::TooSlow;
     }
-    let is_within_limits = sample.error_increase(PASS_Z).1 < error_limit
-        && refusals.error_increase(PASS_Z).1 < refusal_limit
-        && excess_us < -PASS_Z * error_us;
+    let is_within_limits = levels.iter().all(|(it, limit)| it.error_increase(PASS_Z).1 < *limit)
+        && (is_repair || excess_us < -PASS_Z * error_us);
     if is_within_limits && sample.duration_s >= step_s { Verdict::Pass } else { Verdict::Wait }
 }
 
@@ -80,23 +86,29 @@ impl Sample {
         self.canary = self.canary.combine(&other.canary, u64::saturating_add);
     }
 
-    /// The evidence. It counts 4xx responses as errors if the canary has clearly too many of them.
+    /// The evidence. It counts 4xx or 3xx responses as errors if the canary has clearly too many of them.
     pub(crate) fn comparison(&self) -> PoolComparison {
-        let refusals = Some(self.with_refusals()).filter(|it| it.exceeds(REFUSAL_LIMIT));
-        let Self { duration_s, stable, canary } = refusals.unwrap_or(*self);
+        let exceeded = self.levels(0.0).into_iter().skip(1).find(|(it, limit)| it.exceeds(*limit));
+        let Self { duration_s, stable, canary } = exceeded.map_or(*self, |it| it.0);
         let mut comparison = PoolComparison::default();
         comparison.duration_s = duration_s;
         (comparison.stable, comparison.canary) = (stable.measurement(), canary.measurement());
         comparison
     }
 
-    /// The same sample, with 4xx responses as errors too.
-    fn with_refusals(&self) -> Self {
-        let [stable, canary] = [self.stable, self.canary].map(|it| Counts {
-            error_count: it.error_count.saturating_add(it.refused_count),
-            ..it
-        });
-        Self { stable, canary, ..*self }
+    /// The sample as it is, with 4xx responses as errors, and with 3xx responses too. Each has the limit for its errors.
+    fn levels(&self, error_limit: f64) -> [(Self, f64); 3] {
+        let with = |sample: &Self, count: fn(&Counts) -> u64| {
+            let [stable, canary] = [sample.stable, sample.canary]
+                .map(|it| Counts { error_count: it.error_count.saturating_add(count(&it)), ..it });
+            Self { stable, canary, ..*sample }
+        };
+        let refusals = with(self, |it| it.refused_count);
+        [
+            (*self, error_limit),
+            (refusals, error_limit.max(REFUSAL_LIMIT)),
+            (with(&refusals, |it| it.redirect_count), error_limit.max(REDIRECT_LIMIT)),
+        ]
     }
 
     /// Whether the canary's error rate is clearly more than `limit` above the stable pool's.
@@ -133,6 +145,7 @@ impl Counts {
             request_count: operation(self.request_count, other.request_count),
             error_count: operation(self.error_count, other.error_count),
             refused_count: operation(self.refused_count, other.refused_count),
+            redirect_count: operation(self.redirect_count, other.redirect_count),
             buckets: std::array::from_fn(|i| operation(self.buckets[i], other.buckets[i])),
             sum_us: operation(self.sum_us, other.sum_us),
         }

@@ -13,7 +13,8 @@ use ballast_clock::now_ms;
 use ballast_model::check::{CheckFailure, FailedCheck};
 use ballast_model::spec::site::rollout::RolloutSettings;
 use ballast_model::{
-    Command, CommandBody, Config, Kind, Origin, Outcome, ProvisionalChange, ResourceRef,
+    AnyDraft, Command, CommandBody, Config, Edit, EditAction, Kind, Origin, Outcome, Plan,
+    ProvisionalChange, ResourceRef,
 };
 use tokio::time::sleep;
 
@@ -52,6 +53,7 @@ async fn check(app: &App, change: &ProvisionalChange) {
     let mut is_complete =
         affected.iter().all(|it| !matches!(it.kind, Kind::Mesh | Kind::MeshService));
     is_complete &= has_current_members(app, config, &affected).await;
+    is_complete &= !removes_domains_later(app, config, &affected);
     let (history, at_s) = (app.store.history().await, change.at_ms / 1_000);
     let undone = snapshot.state.cluster.undone.iter().filter_map(|undone| {
         let made = history.records().rev().find(|it| it.index == undone.index)?;
@@ -65,7 +67,9 @@ async fn check(app: &App, change: &ProvisionalChange) {
         let (periods, has_all_nodes) =
             periods::read(app, config, &resource, (before.clone(), at_s)).await;
         is_complete &= has_all_nodes;
-        measured.push((resource, periods));
+        let mut edits = change.rollback_edits().iter().filter(|it| it.resource() == resource);
+        let is_narrowed = edits.any(|it| is_narrowed(config, it));
+        measured.push((resource, Periods { is_narrowed, ..periods }));
     }
     let is_last = app.store.confirmable_for(change.index).is_some_and(|it| it <= LAST_CHECK);
     let index = change.index;
@@ -94,6 +98,33 @@ async fn check(app: &App, change: &ProvisionalChange) {
         Ok(_) => tracing::info!(change = index, "{note}"),
         Err(error) => tracing::warn!(change = index, %error, "cannot settle a change"),
     }
+}
+
+/// Whether the rollback `edit` would give a site or virtual server a domain, a virtual server or a socket that it now lacks.
+fn is_narrowed(config: &Config, edit: &Edit) -> bool {
+    let EditAction::Put { draft, .. } = &edit.action else { return false };
+    let lacks = |old: &[String], new: &[String]| old.iter().any(|it| !new.contains(it));
+    match &**draft {
+        AnyDraft::Site(old) => config.sites.get(&old.name).is_some_and(|new| {
+            lacks(&old.spec.domains, &new.spec.domains)
+                || lacks(&old.spec.virtual_servers, &new.spec.virtual_servers)
+        }),
+        AnyDraft::VirtualServer(old) => config.virtual_servers.get(&old.name).is_some_and(|new| {
+            old.spec.socket_spans().any(|span| new.spec.socket_spans().all(|it| it != span))
+        }),
+        _ => false,
+    }
+}
+
+/// Whether a source no longer allows a domain of its label sites. Those keep working until `delete_after_s` has passed.
+fn removes_domains_later(app: &App, config: &Config, affected: &BTreeSet<ResourceRef>) -> bool {
+    let is_affected = |kind, name: &str| {
+        kind == Kind::DiscoverySource
+            && affected.contains(&ResourceRef { kind, name: name.to_owned() })
+    };
+    let mut plan = Plan::default();
+    plan.warn(app.features.iter().flat_map(|it| it.warnings(config, &is_affected)));
+    plan.diagnostics.iter().any(|it| it.code == "label_domains_revoked")
 }
 
 /// Whether no affected pool lives on the members that it had before. A wrong URL, token or tag causes no errors at first.
@@ -126,7 +157,10 @@ fn affected(config: &Config, change: &ProvisionalChange) -> BTreeSet<ResourceRef
             .push(ResourceRef { kind, name: name.to_owned() });
     });
     let (mut open, mut found): (Vec<_>, _) = (change.touched().collect(), BTreeSet::new());
-    if open.iter().any(|it| !it.kind.is_for_teams() || it.kind == Kind::TrafficGroup) {
+    let affects_all = |kind: Kind| {
+        kind == Kind::TrafficGroup || !kind.is_for_teams() && kind != Kind::DiscoverySource
+    };
+    if open.iter().any(|it| affects_all(it.kind)) {
         let servers = config.virtual_servers.iter();
         open.extend(
             servers.map(|it| ResourceRef { kind: Kind::VirtualServer, name: it.name.clone() }),
@@ -190,10 +224,27 @@ mod tests {
 
     fn cause(sites: &[([u64; 3], [u64; 3])], is_complete: bool) -> Option<CheckFailure> {
         let site = ResourceRef { kind: Kind::Site, name: "shop".to_owned() };
-        let periods =
-            |it: &(_, _)| Periods { before: minute(it.0), after: minute(it.1), duration_s: 60 };
+        let periods = |it: &(_, _)| Periods {
+            before: minute(it.0),
+            after: minute(it.1),
+            duration_s: 60,
+            is_narrowed: false,
+        };
         let measured: Vec<_> = sites.iter().map(|it| (site.clone(), periods(it))).collect();
         judge(&measured, 120, is_complete).err().map(|it| it.cause)
+    }
+
+    #[test]
+    fn a_site_that_has_lost_a_domain_must_keep_nearly_all_its_traffic() {
+        for (is_narrowed, success_count, has_collapsed) in
+            [(true, 630, true), (true, 900, false), (false, 630, false)]
+        {
+            let (before, after) = (minute([1_000, 0, 0]), minute([success_count, 0, 0]));
+            assert_eq!(
+                Periods { before, after, duration_s: 60, is_narrowed }.has_collapsed(),
+                has_collapsed
+            );
+        }
     }
 
     #[test]

@@ -74,6 +74,7 @@ fn next(rollout: &Rollout, report: &Report) -> Option<(Rollout, &'static str)> {
     next.comparison.insert(report.sample.comparison()).is_canary_down = report.is_down;
     let rolled_back = next.clone().with_state(RolloutState::RolledBack);
     match decide(&rollout.settings, &report.sample) {
+        _ if report.is_stable_down => None,
         _ if report.is_down => Some((rolled_back, "the canary had no available member")),
         Verdict::TooManyErrors => Some((rolled_back, "the canary had too many errors")),
         Verdict::TooSlow => Some((rolled_back, "the canary was too slow")),

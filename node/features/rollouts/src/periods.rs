@@ -24,6 +24,8 @@ const AFTER_MAX_S: u64 = 60 * 60;
 const BEFORE_MIN_COUNT: u64 = 100;
 /// With fewer expected successes, a drop in the traffic may be chance.
 const EXPECTED_MIN_COUNT: f64 = 30.0;
+/// The share of the successes that must remain after a change has taken away a domain, an address or a port.
+const NARROWED_MIN_SHARE: f64 = 0.9;
 /// On a quiet site, this many requests show a change from mostly successes to none.
 const QUIET_MIN_COUNT: u64 = 3;
 
@@ -43,6 +45,8 @@ pub(crate) struct Periods {
     pub(crate) after: Period,
     /// The time since the change.
     pub(crate) duration_s: u64,
+    /// Whether the change took away a domain, an address or a port. The clients that used it are counted nowhere.
+    pub(crate) is_narrowed: bool,
 }
 
 impl Periods {
@@ -54,16 +58,24 @@ impl Periods {
         Sample { duration_s: self.duration_s, stable, canary }
     }
 
-    /// Whether fewer than half as many requests succeed as before. Clients that are refused or cut off cause no errors.
+    /// Whether clearly fewer requests succeed than before. Clients that are refused or cut off cause no errors.
     pub(crate) fn has_collapsed(&self) -> bool {
         let rate = self.before.success_count as f64 / self.before.sampled_s.max(1) as f64;
         // What was deleted is no longer sampled.
         let expected = rate * self.after.sampled_s.max(self.duration_s / 2) as f64;
         let Self { before, after, .. } = self;
-        expected >= EXPECTED_MIN_COUNT && (after.success_count as f64) < expected / 2.0
-            || before.success_count > before.counts.request_count / 2
+        let has_stopped = |count: fn(&Period) -> u64| {
+            count(before) > before.counts.request_count / 2
                 && after.counts.request_count >= QUIET_MIN_COUNT
-                && after.success_count == 0
+                && count(after) == 0
+        };
+        let mut least = expected / 2.0;
+        if self.is_narrowed {
+            least = least.max(NARROWED_MIN_SHARE * expected - 2.0 * expected.sqrt());
+        }
+        expected >= EXPECTED_MIN_COUNT && (after.success_count as f64) < least
+            || has_stopped(|it| it.success_count)
+            || has_stopped(|it| it.success_count.saturating_sub(it.counts.redirect_count))
     }
 }
 
@@ -103,7 +115,10 @@ pub(crate) async fn read(
     let after = (edge_s + step_s).max(now_s.saturating_sub(AFTER_MAX_S))..now_s;
     let [before, after] = [before, after].map(|range| period(app, config, (&key, is_http), range));
     let ((before, has_all), (after, still_has_all)) = tokio::join!(before, after);
-    (Periods { before, after, duration_s: now_s.saturating_sub(at_s) }, has_all && still_has_all)
+    (
+        Periods { before, after, duration_s: now_s.saturating_sub(at_s), is_narrowed: false },
+        has_all && still_has_all,
+    )
 }
 
 async fn period(
@@ -152,6 +167,7 @@ fn add_up(columns: &Columns, is_http: bool) -> Period {
         request_count: success_count + error_count + responses(&["4xx"]),
         error_count,
         refused_count: responses(&["4xx"]),
+        redirect_count: responses(&["3xx"]),
         buckets: std::array::from_fn(|it| {
             sum(&names::bucket(names::LATENCY, upper_bound_us(it), longest_us))
         }),

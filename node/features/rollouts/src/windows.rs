@@ -53,6 +53,9 @@ pub(crate) struct Report {
     /// Whether only the stable pool has one. It then gets the canary's requests, so they cause no errors.
     #[serde(default)]
     pub(crate) is_down: bool,
+    /// Whether only the canary has one, so that a rollback would take the site down.
+    #[serde(default)]
+    pub(crate) is_stable_down: bool,
 }
 
 impl Windows {
@@ -95,6 +98,7 @@ impl Windows {
             sample: Sample { duration_s, stable: since(stable), canary: since(canary) },
             is_ready,
             is_down: !is_ready && serves(&stable.0),
+            is_stable_down: is_ready && !serves(&stable.0),
         })
     }
 
@@ -107,6 +111,7 @@ impl Windows {
             request_count: outcomes.count + unserved,
             error_count: outcomes.failed_count + unserved,
             refused_count: totals.responses[3],
+            redirect_count: totals.responses[2],
             buckets: totals.response.buckets,
             sum_us: totals.response.sum_us,
         }
@@ -144,6 +149,7 @@ pub(crate) async fn gather(app: &App, site: &Site, rollout: &Rollout) -> Option<
         all.sample.add(&other.sample);
         all.is_ready &= other.is_ready;
         all.is_down |= other.is_down;
+        all.is_stable_down |= other.is_stable_down;
         all
     })
 }

@@ -106,7 +106,7 @@ fn form(page: Page, open: RwSignal<bool>) -> AnyView {
                 <SelectField label=tr!("Pool with the new version") value=pool choices=pools error=pool_error />
                 <TextField label=tr!("Steps (%)") value=steps error=steps_error />
                 <TextField label=tr!("Minimum time per step (seconds)") value=step_s numeric=true error=step_error />
-                <TextField label=tr!("Allowed increase in errors (points)") value=errors error=errors_error />
+                <TextField label=tr!("Allowed increase in errors (percentage points)") value=errors error=errors_error />
                 <TextField label=tr!("Allowed increase in response time (%)") value=latency numeric=true error=latency_error />
             </div>
             <label class="check">

@@ -1,18 +1,20 @@
 //! Warnings for a file that brings back an earlier state, as after a `git revert`.
 
 use ballast_clock::now_ms;
-use ballast_model::plan::{Plan, Warning};
+use ballast_model::plan::{Plan, PlanAction, PlanItem, Warning};
 use ballast_model::spec::site::certificate_name;
 use ballast_model::{AnyDraft, CertificateSpec, Config, Kind, Message, ResourceRef, message};
 use ballast_raft_store::History;
+use serde_json::json;
 
 use super::changed;
 use crate::context::app::App;
+use crate::status::unconfirmed::should_report;
 
 /// How many sites are examined, and how many earlier versions of each resource.
 const EXAMINED_MAX_COUNT: usize = 10;
 
-/// The history is read only if `plan` changes a location's CAs, or leaves a site without a certificate.
+/// The history is read only after a rollback, or if `plan` changes a location's CAs or leaves a site without a certificate.
 pub(crate) fn warnings(app: &App, [before, after]: [&Config; 2], plan: &Plan) -> Vec<Warning> {
     let mut warnings = Vec::new();
     let is_trusted =
@@ -51,7 +53,36 @@ pub(crate) fn warnings(app: &App, [before, after]: [&Config; 2], plan: &Plan) ->
         );
         Some(Warning::about("certificate_in_history", Kind::Site, site, message))
     }));
+    warnings.extend(rolled_back(app, after, plan));
     warnings
+}
+
+/// A resource that gets the version that was recently rolled back, as when a scheduled job applies the same file again.
+fn rolled_back(app: &App, after: &Config, plan: &Plan) -> Option<Warning> {
+    let snapshot = app.snapshot();
+    let undone = snapshot.state.cluster.undone.iter().rev();
+    undone.filter(|it| should_report(it, now_ms())).find_map(|undone| {
+        let history = app.store.read_history();
+        let reverted = &history.record(undone.undone_index)?.changed;
+        let is_repeated = |item: &&PlanItem| {
+            let ResourceRef { kind, name } = &item.resource;
+            item.action != PlanAction::Unchanged
+                && reverted.iter().any(|it| it.resource == item.resource)
+                && versions(&history, *kind, name).any(|(index, old)| {
+                    index + 1 == undone.undone_index
+                        && after
+                            .resource(*kind, name)
+                            .is_some_and(|new| json!(new.to_draft()) == json!(old))
+                })
+        };
+        let ResourceRef { kind, name } = &plan.items.iter().find(is_repeated)?.resource;
+        let message = message!(
+            "plan.change_repeated",
+            "this repeats change {change}, which was rolled back; `ballastctl status` shows why",
+            change = undone.index
+        );
+        Some(Warning::about("change_repeated", *kind, name, message))
+    })
 }
 
 /// The effect of bringing back a location's CA.

@@ -106,3 +106,22 @@ fn a_canary_fails_if_it_refuses_clearly_more_requests() {
         assert_eq!(sample.comparison().canary.error_count, shown_count);
     }
 }
+
+#[test]
+fn a_canary_fails_if_it_redirects_clearly_more_requests() {
+    let pool =
+        |redirect_count| Counts { request_count: 1_000, redirect_count, ..Counts::default() };
+    for (stable, canary, verdict) in
+        [(100, 1_000, Verdict::TooManyErrors), (300, 400, Verdict::Pass)]
+    {
+        let sample = Sample { duration_s: 3_600, stable: pool(stable), canary: pool(canary) };
+        assert_eq!(decide(&RolloutSettings::new("canary"), &sample), verdict);
+    }
+}
+
+#[test]
+fn a_canary_may_be_slower_than_a_pool_that_fails_fast() {
+    let stable = Service { error_rate: 0.5, ..STEADY };
+    let canary = Service { median_us: 7.0 * STEADY.median_us, ..STEADY };
+    assert_eq!(roll_out(stable, canary, 100, 1), Verdict::Pass);
+}

@@ -16,8 +16,8 @@ use crate::routing::stages::Inbound;
 /// The most persistence cookies of one request that are considered.
 const COOKIE_MAX_COUNT: usize = 64;
 
-/// The pool for a client that belongs to none. A canary without an available member leaves its share to the stable pool,
-/// because the rollback needs a quorum.
+/// The pool for a client that belongs to none. In a rollout, a pool without an available member leaves its share to the
+/// other one. That needs no quorum.
 pub(crate) fn draw_pool<R: RequestView>(
     policies: &PolicySet,
     decision: &Decision<'_, '_, R>,
@@ -28,12 +28,7 @@ pub(crate) fn draw_pool<R: RequestView>(
     let Verdict::Split(split) = decision.verdict() else { return Some(drawn) };
     let serves =
         |pool| policies.pool(pool).is_some_and(|it| it.current().load().has_available(1, now_ms()));
-    Some(
-        split
-            .fallback_of(drawn)
-            .filter(|stable| !serves(drawn) && serves(*stable))
-            .unwrap_or(drawn),
-    )
+    Some(split.fallback_of(drawn).filter(|other| !serves(drawn) && serves(*other)).unwrap_or(drawn))
 }
 
 /// The parts of a request that identify its client.

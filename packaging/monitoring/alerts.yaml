@@ -536,10 +536,10 @@ groups:
           summary: "More than 10% of the calls from {{ $labels.caller }} to mesh service {{ $labels.service }} fail"
           description: "`ballastctl mesh workloads` shows the health of the service's workloads."
           runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastmeshcallsfailing"
-      # A single call does not trigger it. Any client can make ingress ask for a path that is not allowed.
+      # A single call does not trigger it. Any client can make ingress or a site ask for a path that is not allowed.
       - alert: BallastMeshCallsDenied
         expr: |-
-          sum by (job, cluster, service, caller) (rate(ballast_mesh_denied_total{caller!="ingress"}[5m])) > 0
+          sum by (job, cluster, service, caller) (rate(ballast_mesh_denied_total{caller!~"ingress|site/.*"}[5m])) > 0
         for: 10m
         labels:
           severity: warning

@@ -18,6 +18,7 @@ const NAME_MAX_COUNT: usize = 20;
 
 pub(super) fn section(page: Page) -> AnyView {
     let rotation = Memo::new(move |_| page.status.with(|it| it.ca_rotation.clone()));
+    let subject = move || page.status.with(|it| it.ca_subject.clone());
     let fingerprint = move || page.status.with(|it| it.ca_fingerprint.clone());
     let expires = move || expiry(page, page.status.with(|it| it.ca_expires_at_ms));
     let step = Memo::new(move |_| rotation.with(|it| it.as_ref().map(|it| it.step)));
@@ -33,6 +34,7 @@ pub(super) fn section(page: Page) -> AnyView {
     };
     view! {
         <dl class="facts-list">
+            {pair(tr!("CA subject"), subject.into_any())}
             {pair(tr!("CA fingerprint"), view! { <code class="fingerprint">{fingerprint}</code> }.into_any())}
             {pair(tr!("Expires"), expires.into_any())}
         </dl>

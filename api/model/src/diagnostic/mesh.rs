@@ -28,6 +28,11 @@ diagnoses! {
         StandbyServing(Warning, "mesh_standby_serving") { service: String, pool: String }
         about Subject::new(Kind::MeshService, service);
         says "calls to pool {pool} of mesh service {service} go to a standby, because no other workload can take them";
+        /// A standby of a TCP service still has connections, although other workloads take the new ones.
+        StandbyConnected(Warning, "mesh_standby_connected") { service: String, workload: String, connection_count: u64 }
+        about Subject::new(Kind::MeshService, service);
+        says "standby {workload} of mesh service {service} still has open connections ({connection_count}), although new ones go \
+            to other workloads; restart its sidecar to close them";
         /// Sidecars that may still be serving are not connected to the cluster.
         SidecarsDisconnected(Warning, "mesh_sidecars_disconnected") { service: String, workloads: Vec<String> }
         about Subject::new(Kind::MeshService, service);

@@ -269,6 +269,27 @@ impl MeshRegistry {
             .map(|(id, _)| id)
     }
 
+    /// One change for each workload that is revoked in the backup `saved`, but not here.
+    pub fn missing_revocations(&self, saved: &Self) -> Vec<MeshChange> {
+        let revoked = saved.workloads.iter().filter(|it| it.1.state() == WorkloadState::Revoked);
+        let changes = revoked.filter_map(|(id, workload)| match self.workloads.get(id) {
+            Some(it) if it.state() == WorkloadState::Revoked => None,
+            Some(it) => {
+                Some(MeshChange::Revoke { service: it.service.clone(), workload: it.name.clone() })
+            }
+            // Sidecars accept its certificate until they learn of it.
+            None => {
+                let mut workload = Workload::clone(workload);
+                if self.find(&workload.service, &workload.name).is_some() {
+                    workload.name = suffixed(&workload.name, id);
+                }
+                let workloads = [(id.clone(), Arc::new(workload))].into();
+                Some(MeshChange::Restore(Self { workloads, ..Self::default() }))
+            }
+        });
+        changes.collect()
+    }
+
     pub(crate) fn find_mut(
         &mut self,
         service: &str,
@@ -305,7 +326,6 @@ impl MeshRegistry {
             let what = message!("rejection.limit_workloads", "workloads");
             return Err(Rejection::too_many(what, MESH_WORKLOAD_MAX_COUNT));
         }
-        let suffixed = |name: &str, id: &str| format!("{name}-{}", id.get(..6).unwrap_or(id));
         let mut all = self.workloads.iter_mut();
         match all.find(|(_, it)| it.service == workload.service && it.name == workload.name) {
             // One that has not connected yet may be enrolling at the same time.
@@ -386,6 +406,10 @@ impl Workload {
         };
         now_ms > self.since_ms.saturating_add(kept_ms)
     }
+}
+
+fn suffixed(name: &str, id: &str) -> String {
+    format!("{name}-{}", id.get(..6).unwrap_or(id))
 }
 
 pub(crate) fn not_found(name: String) -> Rejection {

@@ -43,6 +43,18 @@ pub(super) fn warnings(config: &Config, drafts: &[AnyDraft]) -> Vec<Warning> {
             );
             warn("mesh_service_unknown", name, message);
         }
+        for name in draft.spec.named_sites() {
+            let exists = config.sites.get(name).is_some()
+                || drafts.iter().any(|it| it.kind() == Kind::Site && it.name() == name);
+            if !exists && is_new(&format!("{SITE_CALLER}{name}")) {
+                let message = message!(
+                    "plan.mesh_site_unknown",
+                    "site {name} does not exist, or your account cannot see it",
+                    name
+                );
+                warn("mesh_service_unknown", "", message);
+            }
+        }
         for name in
             callees.filter(|it| services.get(it.as_str()).is_some_and(|it| !it.admits(&draft.name)))
         {

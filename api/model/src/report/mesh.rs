@@ -16,6 +16,8 @@ pub struct MeshStatus {
     pub trust_domain: Option<String>,
     /// The certificate of the mesh's CA, in PEM format. During a rotation, it is that of the new CA.
     pub ca_pem: String,
+    /// The subject of that certificate.
+    pub ca_subject: String,
     /// The SHA-256 fingerprint of that certificate, for `ballastd sidecar --ca-fingerprint`.
     pub ca_fingerprint: String,
     /// When that certificate expires, in ms since the Unix epoch.
@@ -47,7 +49,7 @@ pub struct MeshCaRotation {
     pub old_ca_fingerprint: String,
     /// Traffic nodes that have not completed the step.
     pub waiting_nodes: Vec<String>,
-    /// Running workloads that have not completed the step. A sidecar that is too old for a rotation never does.
+    /// Running or unreachable workloads that have not completed the step. A sidecar that is too old for a rotation never does.
     pub waiting_workloads: Vec<String>,
     /// Stopped workloads that have no certificate from the new CA. After the rotation, they need a new token.
     pub stopped_workloads: Vec<String>,

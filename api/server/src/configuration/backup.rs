@@ -16,9 +16,10 @@ use ballast_model::backup::{
     Backup, BackupError, BackupFile, BackupLock, BackupOrigin, BackupReport, NodeBackups,
     RestoreChoice, resource_named,
 };
-use ballast_model::mesh::MeshRegistry;
+use ballast_model::mesh::{MeshChange, MeshRegistry};
+use ballast_model::plan::PlanAction;
 use ballast_model::{
-    CommandBody, FieldErrors, Message, PlanOptions, Role, Snapshot, message, plan,
+    CommandBody, FieldErrors, Kind, Message, PlanOptions, Role, Snapshot, message, plan,
 };
 use ballast_raft_store::Store;
 use futures_util::future::join_all;
@@ -276,9 +277,9 @@ async fn restore(call: &Call) -> Answer {
     let rules = account_rules::decide(&backup, &choice, snapshot.state.cluster.second_factor_role);
     let is_whole = choice.only.is_empty();
     let is_same_cluster = backup.cluster_uid == snapshot.state.cluster.uid;
-    // A registry that has entries is newer than the backup's, which may lack revocations.
-    let workloads = Some(std::mem::take(&mut backup.mesh))
-        .filter(|it| is_whole && !it.is_empty() && snapshot.state.mesh.is_empty());
+    let saved = Some(std::mem::take(&mut backup.mesh)).filter(|it| is_whole && !it.is_empty());
+    let (mesh_changes, mesh_note) =
+        saved.map(|it| restore_mesh(&snapshot.state.mesh, it)).unwrap_or_default();
     let (keys, now) = (call.app.store.keys().clone(), Arc::clone(&snapshot));
     let restored = heavy(call.body.len(), move || {
         let seal = |secret: &[u8], present| seal_if_changed(&keys, secret, present);
@@ -302,7 +303,7 @@ async fn restore(call: &Call) -> Answer {
         drafts.push(draft);
     }
     let (mut notes, before) = (restored.notes, Arc::clone(&snapshot));
-    notes.extend(workloads.as_ref().map(restore_note));
+    notes.extend(mesh_note);
     let planned = heavy(call.body.len(), move || {
         let config = &snapshot.state.config;
         let mut plan = plan::plan(config, snapshot.index, &drafts, &options);
@@ -328,8 +329,14 @@ async fn restore(call: &Call) -> Answer {
         required = Some(account_rules::require(call, role).await?);
     }
     let mut done = write::commit_declared(call, body, faults.into_vec(), &declared).await?;
-    if let Some(workloads) = workloads.filter(|_| !call.flag("dry_run").unwrap_or(true)) {
-        let change = ballast_model::mesh::MeshChange::Restore(workloads);
+    if !mesh_changes.is_empty() {
+        // Clients do not send a restore whose plan is empty.
+        let meshes = plan.items.iter_mut().filter(|it| it.resource.kind == Kind::Mesh);
+        meshes
+            .filter(|it| it.action == PlanAction::Unchanged)
+            .for_each(|it| it.action = PlanAction::Update);
+    }
+    for change in mesh_changes.into_iter().filter(|_| !call.flag("dry_run").unwrap_or(true)) {
         call.app
             .store
             .propose(ballast_model::Command::new(
@@ -338,6 +345,7 @@ async fn restore(call: &Call) -> Answer {
                 CommandBody::ChangeMesh { change },
             ))
             .await?;
+        done.written = true;
     }
     if let Some(role) = role.filter(|_| required.is_none()) {
         // A concurrent change made the restore valid after all.
@@ -395,13 +403,25 @@ fn unusable(error: &BackupError) -> Failure {
     Failure::new(422, "backup_unusable", "Cannot restore the backup", detail)
 }
 
-/// What restoring `registry` undoes.
-fn restore_note(registry: &MeshRegistry) -> Message {
-    message!(
+/// The changes that restore the mesh's registry, and a note about their effect.
+fn restore_mesh(present: &MeshRegistry, saved: MeshRegistry) -> (Vec<MeshChange>, Option<Message>) {
+    // A registry that has entries is usually newer than the backup's, so it only gets the revocations that it lacks.
+    if !present.is_empty() {
+        let changes = present.missing_revocations(&saved);
+        let count = changes.len();
+        let note = message!(
+            "restore.mesh_revocations",
+            "mesh workloads that the backup has revoked are revoked here too ({count} in all)",
+            count
+        );
+        return (changes, (count > 0).then_some(note));
+    }
+    let note = message!(
         "restore.mesh_workloads",
         "{workload_count} mesh workloads and {token_count} enrollment tokens are restored; revoke again those that were \
          revoked after the backup, and give new tokens to those that enrolled after it",
-        workload_count = registry.workloads.len(),
-        token_count = registry.tokens.len()
-    )
+        workload_count = saved.workloads.len(),
+        token_count = saved.tokens.len()
+    );
+    (vec![MeshChange::Restore(saved)], Some(note))
 }

@@ -153,9 +153,18 @@ impl MemberTls {
     }
 
     /// For the sidecars of a mesh service. Sessions are not resumed, so each connection checks for revocation.
-    pub fn for_mesh(mut template: ClientConfig, sites: BTreeMap<String, DnsName<'static>>) -> Self {
+    pub fn for_mesh(
+        mut template: ClientConfig,
+        name: Option<DnsName<'static>>,
+        sites: BTreeMap<String, DnsName<'static>>,
+    ) -> Self {
         template.resumption = Resumption::disabled();
-        Self { template, server_name: None, follows_host: false, mesh_sites: Some(sites) }
+        Self {
+            template,
+            server_name: name.map(ServerName::DnsName),
+            follows_host: false,
+            mesh_sites: Some(sites),
+        }
     }
 
     /// Whether the members are sidecars.

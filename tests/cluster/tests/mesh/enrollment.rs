@@ -87,21 +87,25 @@ async fn only_a_valid_token_of_the_service_enrolls() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn workloads_and_revocations_survive_a_restore_into_a_new_cluster() -> Result<()> {
     let mut shop = Shop::on_one_node().await?;
-    shop.cluster.client().revoke_workload("web", "web-2").await?;
     let directory = shop.cluster.operator().dir()?;
-    let [passphrase, file] =
-        ["passphrase", "lb.age"].map(|name| directory.join(name).display().to_string());
+    let [passphrase, older, file] = ["passphrase", "older.age", "lb.age"]
+        .map(|name| directory.join(name).display().to_string());
     std::fs::write(&passphrase, "correct horse battery\n")?;
+    shop.cluster.ctl().run(["backup", "create", &older, "--passphrase-file", &passphrase]).await?;
+    shop.cluster.client().revoke_workload("web", "web-2").await?;
     shop.cluster.ctl().run(["backup", "create", &file, "--passphrase-file", &passphrase]).await?;
     shop.cluster.sigkill_all()?;
 
     let lab = Lab::loopback()?;
     shop.cluster = Cluster::one_node(&lab).await?;
-    shop.cluster.use_node(0).await?;
-    shop.cluster
-        .ctl()
-        .run(["restore", &file, "--passphrase-file", &passphrase, "--wait", "--yes"])
-        .await?;
+    // The second restore must bring the revocation, although the cluster has workloads by then.
+    for file in [&older, &file] {
+        shop.cluster.use_node(0).await?;
+        shop.cluster
+            .ctl()
+            .run(["restore", file, "--passphrase-file", &passphrase, "--wait", "--yes"])
+            .await?;
+    }
     let server = sidecar::servers(&shop.cluster).await?.first().context("no server")?.parse()?;
     shop.web[0].process()?.kill()?;
     shop.web[0].set_server(server);

@@ -33,7 +33,7 @@ async fn delete_old_tokens(cluster: &Cluster, rotation: &MeshCaRotation) -> Resu
 async fn intermediate(lab: &Lab, extension: &str) -> Result<MeshCaRequest> {
     let script = format!(
         "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=root -keyout root.key -out root.pem &&
-         openssl req -x509 -newkey rsa:2048 -nodes -subj '/O=Shop/CN=Mesh CA' -keyout ca.key -out ca.pem -days 10 \\
+         openssl req -x509 -newkey rsa:2048 -nodes -subj '/DC=com/DC=shop/CN=Mesh CA' -keyout ca.key -out ca.pem -days 10 \\
            -CA root.pem -CAkey root.key -addext {extension} && cat root.pem >>ca.pem"
     );
     let (directory, mut command) = (
@@ -95,6 +95,7 @@ async fn an_intermediate_ca_takes_over_and_stopped_workloads_can_return() -> Res
     client.rotate_mesh_ca(&own).await?;
     let rotation = wait_for_step(&shop.cluster, MeshCaStep::Switched).await?;
     ensure!(rotation.stopped_workloads.len() == 2, "{rotation:?}");
+    ensure!(client.mesh_status().await?.ca_subject == "DC=com, DC=shop, CN=Mesh CA");
     shop.wait_for_problem("mesh_ca_rotating").await?;
     shop.wait_for_problem("mesh_ca_expiring").await?;
 
@@ -141,5 +142,23 @@ async fn a_rotation_waits_for_a_sidecar_that_does_not_respond_and_can_be_cancele
     client.cancel_mesh_ca_rotation().await?;
     db.sidecar.signal(rustix::process::Signal::CONT)?;
     ensure!(client.mesh_status().await?.ca_fingerprint == old);
+    Queries::start(db.address).finish(20).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_rotation_waits_for_a_caller_that_has_lost_the_cluster() -> Result<()> {
+    let mut db = Database::start().await?;
+    db.caller.signal(rustix::process::Signal::STOP)?;
+    db.caller.wait_for_state(&db.cluster, WorkloadState::Offline).await?;
+    db.cluster.client().rotate_mesh_ca(&MeshCaRequest::default()).await?;
+    wait_for("only the caller to be behind", LIMIT, async || {
+        let rotation = wait_for_step(&db.cluster, MeshCaStep::Distributing).await;
+        rotation.is_ok_and(|it| {
+            it.waiting_workloads == ["web/web-1"] && it.stopped_workloads.is_empty()
+        })
+    })
+    .await?;
+    db.caller.signal(rustix::process::Signal::CONT)?;
+    wait_for_step(&db.cluster, MeshCaStep::Switched).await?;
     Queries::start(db.address).finish(20).await
 }

@@ -2,6 +2,7 @@
 
 use anyhow::{Result, ensure};
 use ballast_model::mesh::{MeshTokenRequest, WorkloadState};
+use ballast_model::status::ClusterStatus;
 use ballast_test_support::{Origin, Sidecar, wait_for};
 use serde_json::json;
 
@@ -68,12 +69,16 @@ async fn a_standby_gets_calls_only_while_no_other_workload_can() -> Result<()> {
     wait_for("the standby to serve", LIMIT, is_standby).await?;
     let status = shop.cluster.status().await?;
     ensure!(status.diagnostics.iter().any(|it| it.code == "mesh_standby_serving"), "{status:?}");
-    let file = json!({ "pools": [{ "name": "orders", "spec": { "failback": false, "priority_min_members": 1 } }] });
+    let file = json!({ "pools": [{ "name": "orders", "spec": { "failback": false, "priority_min_members": 1 } }],
+        "mesh_services": [{ "name": "intruder", "spec": { "allow": [{ "from": ["site/shpo"] }] } }] });
     let path = shop.cluster.operator().dir()?.join("failback.json");
     std::fs::write(&path, file.to_string())?;
     let plan =
         shop.cluster.ctl().run(["apply", "--dry-run", "-f", &path.to_string_lossy()]).await?;
-    ensure!(plan.contains("failback has no effect"), "{plan}");
+    ensure!(
+        plan.contains("failback has no effect") && plan.contains("site shpo does not exist"),
+        "{plan}"
+    );
     shop.cluster.client().enable_workload("orders", "orders-1").await?;
     wait_for("the other workload to serve", LIMIT, async || !is_standby().await).await?;
     for _ in 0..20 {
@@ -129,4 +134,63 @@ async fn a_rule_can_allow_one_site_and_no_other_can_pass_for_it() -> Result<()> 
     let problems = shop.cluster.status().await?.problems.join("\n");
     ensure!(problems.contains("calls from site/blog") && !problems.contains("store"), "{problems}");
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_workload_with_another_role_is_a_problem_only_if_none_has_the_right_one() -> Result<()> {
+    let shop = Shop::on_one_node().await?;
+    let steps = json!([{ "send": "GET / HTTP/1.0\r\nHost: x\r\n\r\n", "expect": "orders-1" }]);
+    let role =
+        json!({ "type": "tcp", "role_check": true, "tcp": { "steps": steps }, "interval_ms": 500 });
+    let file = json!({
+        "monitors": [{ "name": "role", "spec": role }, { "name": "works", "spec": { "type": "tcp", "interval_ms": 500 } }],
+        "pools": [{ "name": "orders", "spec": { "monitors": ["role", "works"] } }],
+    });
+    shop.cluster.apply(&file).await?;
+    shop.orders[1].0.wait_for_state(&shop.cluster, WorkloadState::Unhealthy).await?;
+    let is_quiet =
+        |it: &ClusterStatus| it.diagnostics.iter().all(|it| it.code != "mesh_workload_unhealthy");
+    shop.cluster.wait_for_status("no problem", LIMIT, is_quiet).await?;
+    shop.cluster.client().drain_workload("orders", "orders-1", true).await?;
+    shop.wait_for_problem("mesh_workload_unhealthy").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_sidecar_that_enrolls_again_replaces_its_old_workload_and_keeps_its_drain() -> Result<()>
+{
+    let mut shop = Shop::on_one_node().await?;
+    shop.cluster.client().drain_workload("orders", "orders-2", false).await?;
+    let sidecar = &mut shop.orders[1].0;
+    sidecar.process()?.kill()?;
+    std::fs::remove_dir_all(sidecar.host().dir()?.join("sidecar"))?;
+    sidecar.resume()?;
+    wait_for("one of the two workloads to be offline", LIMIT, async || {
+        let status = shop.cluster.client().mesh_status().await.unwrap_or_default();
+        let both =
+            status.workloads.iter().filter(|it| it.name.starts_with("orders-2") && it.drained);
+        let states: Vec<_> = both.map(|it| (it.state, it.node.is_some())).collect();
+        states.contains(&(WorkloadState::Healthy, true))
+            && states.contains(&(WorkloadState::Offline, false))
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn connections_that_stay_on_a_standby_are_reported() -> Result<()> {
+    let shop = Shop::on_one_node().await?;
+    let origin = Origin::start(&shop.lab.host("db-2", 27)?).await?;
+    let standby = Sidecar::prepare(&shop.cluster, origin.host(), "db", Some(origin.tcp())).await?;
+    let mut standby = standby.with(&[], &["--standby"]);
+    standby.resume()?;
+    shop.cluster.client().drain_workload("db", "db-1", true).await?;
+    shop.wait_for_problem("mesh_standby_serving").await?;
+    let mut connections = Vec::new();
+    wait_for("a connection to the standby", LIMIT, async || {
+        connections.extend(connect_to_db(shop.web[0].local(shop.ports.db)).await);
+        let status = shop.cluster.client().mesh_status().await.unwrap_or_default();
+        status.workloads.iter().any(|it| it.standby && it.in_flight_count > Some(0))
+    })
+    .await?;
+    shop.cluster.client().enable_workload("db", "db-1").await?;
+    shop.wait_for_problem("mesh_standby_connected").await
 }

@@ -63,6 +63,7 @@ impl Ca {
         match context.output.is_json() {
             true => context.output.json(&serde_json::json!({
                 "ca_pem": status.ca_pem,
+                "ca_subject": status.ca_subject,
                 "ca_fingerprint": status.ca_fingerprint,
                 "ca_expires_at_ms": status.ca_expires_at_ms,
                 "ca_rotation": status.ca_rotation,
@@ -114,6 +115,7 @@ fn render(status: &MeshStatus) -> String {
         return "The cluster has no mesh.".to_owned();
     }
     let mut lines = vec![
+        format!("CA subject:     {}", safe(&status.ca_subject)),
         format!("CA fingerprint: {}", status.ca_fingerprint),
         format!("Expires:        {}", utc(status.ca_expires_at_ms)),
     ];

@@ -9,11 +9,12 @@ use ballast_model::mesh::spiffe_id;
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateSigningRequestParams, DistinguishedName,
     DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose, PublicKeyData,
-    SanType,
+    SanType, SigningKey,
 };
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use serde::{Deserialize, Serialize};
+use x509_parser::certificate::X509Certificate;
 
 use crate::credentials::Credentials;
 use crate::identity::{CONTROL_PLANE, WorkloadId};
@@ -81,9 +82,17 @@ impl Authority {
 
     /// When its certificate expires, in seconds since the Unix epoch.
     pub fn expires_s(&self) -> u64 {
-        let block = x509_parser::pem::parse_x509_pem(self.certificate_pem().as_bytes()).ok();
-        let not_after = block.and_then(|it| Some(it.1.parse_x509().ok()?.validity().not_after));
-        not_after.map_or(0, |it| it.timestamp().try_into().unwrap_or(0))
+        self.read(|it| it.validity().not_after.timestamp().try_into().unwrap_or(0)).unwrap_or(0)
+    }
+
+    /// The subject of its certificate.
+    pub fn subject(&self) -> String {
+        self.read(|it| it.subject().to_string()).unwrap_or_default()
+    }
+
+    fn read<T>(&self, field: impl FnOnce(&X509Certificate<'_>) -> T) -> Option<T> {
+        let block = x509_parser::pem::parse_x509_pem(self.certificate_pem().as_bytes()).ok()?.1;
+        Some(field(&block.parse_x509().ok()?))
     }
 
     /// The SHA-256 of its certificate, in hexadecimal.
@@ -169,7 +178,31 @@ impl Authority {
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages =
             vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-        Ok(params.signed_by(key, &self.issuer)?.pem() + self.certificate_pem())
+        let der = self.with_exact_issuer(params.signed_by(key, &self.issuer)?.der());
+        let der = der.ok_or(CertificateError::Unreadable("the CA's subject"))?;
+        let format = pem::EncodeConfig::new().set_line_ending(pem::LineEnding::LF);
+        Ok(pem::encode_config(&pem::Pem::new("CERTIFICATE", der), format) + self.certificate_pem())
+    }
+
+    /// Copies the CA's subject into the issuer field, and signs again. rcgen keeps only one value of each attribute, so it
+    /// would shorten a subject such as `DC=com, DC=corp`, which Active Directory's CAs have.
+    fn with_exact_issuer(&self, certificate: &[u8]) -> Option<Vec<u8>> {
+        let split = |der: &[u8]| {
+            yasna::parse_der(der, |it| it.collect_sequence_of(|it| it.read_der())).ok()
+        };
+        let join = |parts: &[Vec<u8>]| {
+            yasna::construct_der(|it| {
+                it.write_sequence(|it| parts.iter().for_each(|part| it.next().write_der(part)));
+            })
+        };
+        let [signed, algorithm, _] = split(certificate)?.try_into().ok()?;
+        let mut fields = split(&signed)?;
+        // It follows the version, the serial number and the algorithm.
+        *fields.get_mut(3)? = self.read(|it| it.subject().as_raw().to_vec())?;
+        let signed = join(&fields);
+        let bits = self.issuer.key().sign(&signed).ok()?;
+        let signature = yasna::construct_der(|it| it.write_bitvec_bytes(&bits, bits.len() * 8));
+        Some(join(&[signed, algorithm, signature]))
     }
 }
 

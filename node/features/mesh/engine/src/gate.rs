@@ -28,6 +28,8 @@ const DENIAL_MAX_COUNT: usize = 8;
 #[derive(Debug)]
 pub struct Gate {
     credentials: Arc<Credentials>,
+    /// The label that callers must ask for, if it guards a further port.
+    port: Option<String>,
     service: ArcSwap<MeshServiceSpec>,
     is_closed: AtomicBool,
     known: Mutex<Known>,
@@ -59,10 +61,11 @@ impl Gate {
     /// valid uid for a stored resource.
     pub const VIRTUAL_SERVER: &str = "(inbound)";
 
-    /// A gate without rules.
-    pub fn new(credentials: Arc<Credentials>) -> Self {
+    /// A gate without rules. `port` is the service of a further port.
+    pub fn new(credentials: Arc<Credentials>, port: Option<&str>) -> Self {
         Self {
             credentials,
+            port: port.map(server_name::port_label),
             service: ArcSwap::default(),
             is_closed: AtomicBool::new(false),
             known: Mutex::default(),
@@ -145,8 +148,10 @@ impl Gate {
 }
 
 impl ResolvesServerCert for Gate {
-    fn resolve(&self, _hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        self.credentials.key().filter(|_| !self.is_closed.load(Relaxed))
+    fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        // All ports of a sidecar have the same certificate, and a caller's port numbers may be outdated.
+        let is_meant = hello.server_name().and_then(server_name::port) == self.port.as_deref();
+        self.credentials.key().filter(|_| is_meant && !self.is_closed.load(Relaxed))
     }
 }
 

@@ -66,7 +66,7 @@ impl Authority {
                 Ok(authority) => return Some(authority),
                 Err(error) => message!(
                     "mesh.ca_unusable",
-                    "cannot issue valid mesh certificates ({error}); name constraints on URIs and repeated attributes in the subject are not supported",
+                    "cannot issue valid mesh certificates ({error}); name constraints on URIs or directory names are not supported",
                     error
                 ),
             }

@@ -74,6 +74,8 @@ pub struct SidecarStatus {
     pub address: Option<SocketAddr>,
     /// Whether it was started with `--standby`.
     pub standby: bool,
+    /// Whether its application works, and fails its checks only because it has another role, such as a replica.
+    pub has_other_role: bool,
     /// Its further ports that pass their health checks, by service.
     pub ports: BTreeMap<String, ServedPort>,
     /// The generation of the mesh's CAs that it has caught up with.

@@ -2,23 +2,40 @@
 //!
 //! Invariant: nothing in a request can choose the server name, so a site cannot pass for another one.
 
+use aws_lc_rs::digest::{SHA256, digest};
 use ballast_model::hex;
 use rustls::pki_types::DnsName;
 
+const PORT_PREFIX: char = 'p';
 const SITE_SUFFIX: &str = ".site";
 /// The bytes of a name that fit into one DNS label.
 const LABEL_BYTES: usize = 31;
 
-/// The name with which a node tells a sidecar that a connection is this site's. Site names are not valid DNS names, so it
-/// is encoded.
-pub fn of_site(site: &str) -> Option<DnsName<'static>> {
-    let labels: Vec<_> = site.as_bytes().chunks(LABEL_BYTES).map(hex::encode).collect();
-    DnsName::try_from(labels.join(".") + SITE_SUFFIX).ok()
+/// The name with which a caller tells a sidecar that a connection is this site's, and is meant for the further port of
+/// this service. None if it is neither. Resource names are not valid DNS names, so they are encoded.
+pub fn of_call(site: Option<&str>, port: Option<&str>) -> Option<DnsName<'static>> {
+    let site = site.map(|site| {
+        let labels: Vec<_> = site.as_bytes().chunks(LABEL_BYTES).map(hex::encode).collect();
+        labels.join(".") + SITE_SUFFIX
+    });
+    let parts: Vec<_> = port.map(port_label).into_iter().chain(site).collect();
+    DnsName::try_from(parts.join(".")).ok()
 }
 
-/// The site that [`of_site`] has encoded.
+/// The label that stands for a further port. It is a hash, so that it fits beside the longest name of a site.
+pub(crate) fn port_label(service: &str) -> String {
+    format!("{PORT_PREFIX}{:.8}", hex::encode(digest(&SHA256, service.as_bytes()).as_ref()))
+}
+
+/// The [`port_label`] in a server name.
+pub(crate) fn port(server_name: &str) -> Option<&str> {
+    server_name.split('.').next().filter(|it| it.starts_with(PORT_PREFIX))
+}
+
+/// The site that [`of_call`] has encoded.
 pub(crate) fn site(server_name: &str) -> Option<String> {
-    let digits = server_name.strip_suffix(SITE_SUFFIX)?.replace('.', "");
+    let rest = server_name.strip_prefix(port(server_name).unwrap_or_default())?;
+    let digits = rest.strip_suffix(SITE_SUFFIX)?.replace('.', "");
     let byte = |pair| u8::from_str_radix(str::from_utf8(pair).ok()?, 16).ok();
     String::from_utf8(digits.as_bytes().chunks(2).map(byte).collect::<Option<_>>()?).ok()
 }

@@ -28,7 +28,17 @@ fn workload(authority: &Authority, service: &str, issued_s: u64) -> Arc<Credenti
 }
 
 fn handshake(client: ClientConfig, server: ServerConfig) -> Result<Connection, Error> {
-    let name = std::net::IpAddr::from([10, 0, 0, 1]).into();
+    handshake_for(None, client, server)
+}
+
+fn handshake_for(
+    port: Option<&str>,
+    client: ClientConfig,
+    server: ServerConfig,
+) -> Result<Connection, Error> {
+    let address = std::net::IpAddr::from([10, 0, 0, 1]).into();
+    let name =
+        server_name::of_call(None, port).map_or(address, rustls::pki_types::ServerName::DnsName);
     let mut sides: [Connection; 2] = [
         ClientConnection::new(Arc::new(client), name)?.into(),
         ServerConnection::new(Arc::new(server))?.into(),
@@ -58,8 +68,11 @@ fn a_handshake_needs_current_unrevoked_certificates_of_this_mesh_and_the_expecte
     let ca = authority();
     let (web, orders) = (workload(&ca, "web", now_s()), workload(&ca, "orders", now_s()));
     let call = |from: &Arc<Credentials>, to: &Arc<Credentials>| {
-        handshake(from.client_config("orders"), Arc::new(Gate::new(Arc::clone(to))).server_config())
-            .is_ok()
+        handshake(
+            from.client_config("orders"),
+            Arc::new(Gate::new(Arc::clone(to), None)).server_config(),
+        )
+        .is_ok()
     };
     assert!(call(&web, &orders));
     assert!(!call(&web, &workload(&ca, "billing", now_s())));
@@ -91,12 +104,12 @@ fn a_node_accepts_an_expired_certificate_for_renewal_and_no_workload_passes_for_
 #[test]
 fn the_gate_denies_by_default_reports_denials_and_cuts_callers_that_lose_access() {
     let ca = authority();
-    let gate = Arc::new(Gate::new(workload(&ca, "orders", now_s())));
+    let gate = Arc::new(Gate::new(workload(&ca, "orders", now_s()), None));
     let connection =
         handshake(workload(&ca, "web", now_s()).client_config("orders"), gate.server_config())
             .unwrap();
     // Only a node can speak for a site.
-    let site = server_name::of_site("store").unwrap();
+    let site = server_name::of_call(Some("store"), None).unwrap();
     let caller = gate.caller(connection.peer_certificates(), Some(site.as_ref())).unwrap();
     assert_eq!(caller.spiffe_id(), "spiffe://shop.test/service/web");
     for number in 0..100 {
@@ -174,8 +187,8 @@ fn reports_count_only_for_known_services_and_leave_the_window() {
 
 #[test]
 fn a_site_name_survives_the_server_name() {
-    for name in ["Shop_v2.example-1", &"x".repeat(120)] {
-        let encoded = server_name::of_site(name).unwrap();
+    for (name, port) in [("Shop_v2.example-1", Some("feed")), (&"x".repeat(120), None)] {
+        let encoded = server_name::of_call(Some(name), port).unwrap();
         assert_eq!(server_name::site(encoded.as_ref()).as_deref(), Some(name));
     }
     assert_eq!(server_name::site("zz.site"), None);
@@ -189,7 +202,7 @@ fn a_retired_ca_is_no_longer_trusted() {
         orders.set_cas(authorities.published());
         handshake(
             web.client_config("orders"),
-            Arc::new(Gate::new(Arc::clone(&orders))).server_config(),
+            Arc::new(Gate::new(Arc::clone(&orders), None)).server_config(),
         )
         .is_ok()
     };
@@ -198,4 +211,16 @@ fn a_retired_ca_is_no_longer_trusted() {
     assert!(connects(&rotating));
     assert_eq!((web.ca_generation(), orders.ca_generation()), (None, Some(2)));
     assert!(!connects(&rotating.finish()));
+}
+
+#[test]
+fn a_port_refuses_a_connection_that_is_meant_for_another_one() {
+    let ca = authority();
+    let (web, orders) = (workload(&ca, "web", now_s()), workload(&ca, "orders", now_s()));
+    let ports = [None, Some("admin"), Some("feed")];
+    for (meant, reached) in ports.into_iter().flat_map(|it| ports.map(|other| (it, other))) {
+        let gate = Arc::new(Gate::new(Arc::clone(&orders), reached));
+        let result = handshake_for(meant, web.client_config("orders"), gate.server_config());
+        assert_eq!(result.is_ok(), meant == reached, "{meant:?} at {reached:?}");
+    }
 }

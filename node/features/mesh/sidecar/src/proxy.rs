@@ -74,9 +74,14 @@ impl Proxy {
         let handlers = Handlers::default()
             .with_streams(Arc::new(HttpHandlers::new(access_log.clone())))
             .with_streams(Arc::new(TcpHandlers::new(access_log.clone())));
-        let gate = || Arc::new(Gate::new(Arc::clone(&sidecar.credentials)));
+        let gate = |port: &str| {
+            Arc::new(Gate::new(
+                Arc::clone(&sidecar.credentials),
+                Some(port).filter(|it| !it.is_empty()),
+            ))
+        };
         let gates: BTreeMap<_, _> =
-            inbound::all(arguments).map(|it| (it.virtual_server(), gate())).collect();
+            inbound::all(arguments).map(|it| (it.virtual_server(), gate(it.name))).collect();
         let config = DataPlaneConfig {
             connection_max_count: machine::connection_max_count(),
             mesh_credentials: Arc::clone(&sidecar.credentials),
@@ -202,6 +207,7 @@ impl Proxy {
             if port.name.is_empty() {
                 (status.state, status.health_reason) = (state, reason);
                 status.pool = pool.map(|it| it.name.clone());
+                status.has_other_role = self.has_other_role(port);
                 continue;
             }
             status.ports.extend(
@@ -255,6 +261,13 @@ impl Proxy {
 
     fn gate(&self, port: Inbound<'_>) -> &Gate {
         &self.gates[&port.virtual_server()]
+    }
+
+    fn has_other_role(&self, port: Inbound<'_>) -> bool {
+        let pool = self.plane.pools().borrow().get(&port.local_pool()).cloned();
+        pool.is_some_and(|pool| {
+            pool.members().iter().any(|it| it.status("", ballast_clock::now_ms()).is_standby())
+        })
     }
 
     fn health(&self, port: Inbound<'_>) -> (Option<WorkloadState>, Option<String>) {

@@ -25,8 +25,9 @@ pub(super) struct MemberTlsStore {
     meshed: BTreeMap<String, (Identities, Arc<Security>)>,
 }
 
-/// The service that a pool's workloads must be, and the sites that call with an identity of their own.
-type Identities = (String, Vec<String>);
+/// The service that a pool's workloads must be, the sites that call with an identity of their own, and the service
+/// of a further port.
+type Identities = (String, Vec<String>, Option<String>);
 
 #[derive(Debug)]
 struct Made {
@@ -77,7 +78,8 @@ impl MemberTlsStore {
         for service in config.mesh_services.iter() {
             let name = service.spec.port_of.as_ref().unwrap_or(&service.name);
             let sites = service.spec.named_sites().into_iter().map(str::to_owned);
-            let identities: Identities = (name.clone(), sites.collect());
+            let port = service.spec.port_of.as_ref().map(|_| service.name.as_str());
+            let identities: Identities = (name.clone(), sites.collect(), port.map(str::to_owned));
             for pool in &service.spec.pools {
                 let kept = previous.remove(pool).filter(|it| it.0 == identities);
                 let (is_new, was_compiled) = (kept.is_none(), just_compiled.contains(pool));
@@ -85,9 +87,12 @@ impl MemberTlsStore {
                     let sites = identities
                         .1
                         .iter()
-                        .filter_map(|it| Some((it.clone(), server_name::of_site(it)?)));
-                    let tls =
-                        MemberTls::for_mesh(self.credentials.client_config(name), sites.collect());
+                        .filter_map(|it| Some((it.clone(), server_name::of_call(Some(it), port)?)));
+                    let tls = MemberTls::for_mesh(
+                        self.credentials.client_config(name),
+                        server_name::of_call(None, port),
+                        sites.collect(),
+                    );
                     Arc::new(Security::Tls(Arc::new(tls)))
                 });
                 if is_new || was_compiled {

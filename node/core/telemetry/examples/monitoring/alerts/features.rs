@@ -52,10 +52,10 @@ pub(crate) const ALERTS: &[Alert] = &[
         name: "BallastMeshCallsDenied",
         severity: Warning,
         query: &[
-            r#"sum by (job, cluster, service, caller) (rate(ballast_mesh_denied_total{caller!="ingress"}[5m])) > 0"#,
+            r#"sum by (job, cluster, service, caller) (rate(ballast_mesh_denied_total{caller!~"ingress|site/.*"}[5m])) > 0"#,
         ],
         hold: "10m",
-        reason: "A single call does not trigger it. Any client can make ingress ask for a path that is not allowed.",
+        reason: "A single call does not trigger it. Any client can make ingress or a site ask for a path that is not allowed.",
         summary: "No rule allows calls from {{ $labels.caller }} to mesh service {{ $labels.service }}",
         advice: "`ballastctl mesh denied` lists them. Allow them, or find out why the caller makes them.",
         page: "mesh.md#authorization",

@@ -16,7 +16,8 @@ use ballast_api::context::route::{Access, Route};
 use ballast_clock::now_ms;
 use ballast_mesh::{Authorities, Authority};
 use ballast_model::mesh::{
-    Credential, MeshCaRequest, MeshCaRotation, MeshCaStep, MeshChange, Workload, WorkloadState,
+    Credential, MeshCaRequest, MeshCaRotation, MeshCaStep, MeshChange, Workload, WorkloadFault,
+    WorkloadState,
 };
 use ballast_model::{
     AnyDraft, CommandBody, Edit, FieldErrors, MeshSpec, Message, Precondition, Resource, Role,
@@ -140,7 +141,7 @@ async fn finish(call: &Call) -> Answer {
     if let Some(workload) = rotation.waiting_workloads.first() {
         return Err(conflict(message!(
             "mesh.ca_workload_waiting",
-            "workload {workload} is running and still needs the old CA ({count} in all); reconnect or upgrade its sidecar, or revoke it",
+            "workload {workload} may be running and still needs the old CA ({count} in all); reconnect or upgrade its sidecar, or revoke it",
             workload,
             count = rotation.waiting_workloads.len()
         )));
@@ -218,7 +219,15 @@ pub(super) fn rotation(
         .iter()
         .filter(|(_, it)| it.as_ref().is_none_or(|it| it.ca_generation != generation));
     let waiting_nodes: Vec<_> = nodes.map(|(node, _)| node.name.clone()).collect();
-    let waiting_workloads = workloads(&|_, it| it.state().is_running() && is_behind(it));
+    // A sidecar that has lost the cluster keeps making calls until its certificate expires. A drain says that it is gone.
+    let may_run = |it: &Workload| {
+        it.state().is_running()
+            || it.state() == WorkloadState::Offline
+                && it.registration.fault == Some(WorkloadFault::Unreachable)
+                && it.registration.certificate_expires_s > now_ms() / 1_000
+                && !it.drained
+    };
+    let waiting_workloads = workloads(&|_, it| may_run(it) && is_behind(it));
     let sidecars = reports.iter().flat_map(|(_, report)| report).flat_map(|it| &it.sidecars);
     let pinned: BTreeSet<_> = sidecars
         .filter(|it| it.1.pinned_ca.as_ref().is_some_and(|it| *it != new))
@@ -242,6 +251,7 @@ pub(super) fn rotation(
         // A pod that starts again enrolls again automatically.
         stopped_workloads: workloads(&|_, it| {
             it.state() == WorkloadState::Offline
+                && !may_run(it)
                 && matches!(it.credential, Credential::Token(_))
                 && (is_behind(it) || !authorities.has_switched())
         }),

@@ -10,9 +10,9 @@ use ballast_model::diagnostic::MeshProblem;
 use ballast_model::mesh::{MeshStatus, WorkloadState, WorkloadStatus};
 use ballast_model::spec::mesh_service::is_ingress;
 use ballast_model::status::NodeReport;
-use ballast_model::{Action, Config, Diagnostic, MeshServiceSpec, State};
+use ballast_model::{Action, Config, Diagnostic, MeshProtocol, MeshServiceSpec, State};
 
-use super::status;
+use super::status::{self, Reports};
 
 /// Maximum problems of each of the two sorts, and workloads that one names.
 const LISTED_MAX_COUNT: usize = 20;
@@ -49,14 +49,18 @@ pub(crate) async fn problems(app: &App, state: &State, nodes: &[NodeReport]) -> 
             });
             rotating.into_iter().chain((left_days < CA_WARNING_DAYS).then_some(expiring))
         });
-    let faults =
-        not_listening.chain(of_cas).chain(on_standby(state)).chain(of_workloads(&status)).collect();
+    let faults = not_listening
+        .chain(of_cas)
+        .chain(on_standby(state, &status))
+        .chain(of_workloads(&status, &replicas(state, &reports)))
+        .collect();
     let [causes, faults] = [outages(state, &status), faults]
         .map(|it: Vec<_>| it.into_iter().take(LISTED_MAX_COUNT).map(Diagnostic::from).collect());
     Problems { causes, faults, ..Problems::default() }
 }
 
-fn on_standby(state: &State) -> impl Iterator<Item = MeshProblem> {
+fn on_standby(state: &State, status: &MeshStatus) -> Vec<MeshProblem> {
+    // Whether each pool has only standbys.
     let mut pools = BTreeMap::new();
     let workloads = state.mesh.workloads.values();
     for workload in workloads.filter(|it| it.state() == WorkloadState::Healthy && !it.drained) {
@@ -65,10 +69,20 @@ fn on_standby(state: &State) -> impl Iterator<Item = MeshProblem> {
                 workload.registration.standby;
         }
     }
-    pools.into_iter().filter(|it| it.1).map(|((service, pool), _)| MeshProblem::StandbyServing {
-        service: service.clone(),
-        pool: pool.clone(),
-    })
+    let connected = status.workloads.iter().filter(|it| it.standby).filter_map(|it| {
+        let is_tcp =
+            state.config.mesh_services.get(&it.service)?.spec.protocol == MeshProtocol::Tcp;
+        let is_replaced = !pools.get(&(&it.service, it.pool.as_ref()?))?;
+        Some(MeshProblem::StandbyConnected {
+            service: it.service.clone(),
+            workload: it.name.clone(),
+            connection_count: it.in_flight_count.filter(|it| *it > 0 && is_tcp && is_replaced)?,
+        })
+    });
+    let serving = pools.iter().filter(|it| *it.1).map(|((service, pool), _)| {
+        MeshProblem::StandbyServing { service: (*service).clone(), pool: (*pool).clone() }
+    });
+    serving.chain(connected).collect()
 }
 
 fn outages(state: &State, status: &MeshStatus) -> Vec<MeshProblem> {
@@ -149,7 +163,21 @@ fn pools_in_use<'a>(config: &'a Config, service: &'a MeshServiceSpec) -> BTreeSe
     pools
 }
 
-fn of_workloads(status: &MeshStatus) -> Vec<MeshProblem> {
+/// The service and name of each workload that has another role than its pool requires, while another workload has that role.
+fn replicas<'a>(state: &'a State, reports: &Reports<'_>) -> BTreeSet<(&'a String, &'a String)> {
+    let workloads = &state.mesh.workloads;
+    let healthy =
+        workloads.values().filter(|it| it.state() == WorkloadState::Healthy && !it.drained);
+    let served: BTreeSet<_> = healthy.map(|it| &it.registration.pool).collect();
+    let sidecars = reports.iter().flat_map(|it| &it.1).flat_map(|it| &it.sidecars);
+    let replicas = sidecars.filter(|it| it.1.has_other_role).filter_map(|it| workloads.get(&it.0));
+    replicas
+        .filter(|it| served.contains(&it.registration.pool))
+        .map(|it| (&it.service, &it.name))
+        .collect()
+}
+
+fn of_workloads(status: &MeshStatus, replicas: &BTreeSet<(&String, &String)>) -> Vec<MeshProblem> {
     let mut disconnected = BTreeMap::<_, Vec<_>>::new();
     let mut unhealthy = Vec::new();
     let has_just_died = |it: &WorkloadStatus| {
@@ -164,7 +192,9 @@ fn of_workloads(status: &MeshStatus) -> Vec<MeshProblem> {
             && workload.health_reason.is_none()
         {
             disconnected.entry(&workload.service).or_default().push(workload.name.clone());
-        } else if let Some(reason) = workload.health_reason.clone().filter(|_| !workload.drained) {
+        } else if let Some(reason) = workload.health_reason.clone().filter(|_| {
+            !workload.drained && !replicas.contains(&(&workload.service, &workload.name))
+        }) {
             unhealthy.push(MeshProblem::WorkloadUnhealthy {
                 service: workload.service.clone(),
                 workload: workload.name.clone(),

@@ -35,6 +35,7 @@ pub(super) async fn show(call: &Call) -> Answer {
     let (reports, newest) = (reports(&call.app, config, |_| false).await, authorities.newest());
     let mut status = MeshStatus {
         ca_pem: newest.certificate_pem().to_owned(),
+        ca_subject: newest.subject(),
         ca_fingerprint: newest.fingerprint(),
         ca_expires_at_ms: newest.expires_s().saturating_mul(1_000),
         ca_rotation: super::ca::rotation(&snapshot.state, &reports, &authorities),

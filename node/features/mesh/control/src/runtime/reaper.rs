@@ -38,9 +38,11 @@ enum Probe {
     /// It is open, but callers refuse its certificate.
     Expired,
     Closed,
+    /// A connected workload of its service has its address, as after a sidecar has enrolled again.
+    Replaced,
     Unreachable,
-    /// It is not a member, so nothing depends on it.
-    Unnecessary,
+    /// It only makes calls, so it has no port to try. It may still be running.
+    Impossible,
 }
 
 /// Runs until `stop`.
@@ -99,13 +101,27 @@ async fn dead(
     // By pool: its connected and its silent members.
     let mut counts = BTreeMap::<_, [usize; 2]>::new();
     let mut probes = Vec::new();
+    let taken = connected.iter().filter_map(|id| state.mesh.workloads.get(id));
+    let taken: BTreeSet<_> =
+        taken.filter_map(|it| Some((&it.service, it.registration.address?))).collect();
     for (id, workload) in &state.mesh.workloads {
         if workload.state() == WorkloadState::Healthy {
             counts.entry(&workload.registration.pool).or_default()[usize::from(is_silent(id))] += 1;
         }
         if is_silent(id) {
             let silence = silent_since.entry(id.clone()).or_insert_with(Instant::now).elapsed();
-            probes.push(async move { (id, workload, silence, probe(workload).await) });
+            let is_replaced = workload
+                .registration
+                .address
+                .is_some_and(|it| taken.contains(&(&workload.service, it)));
+            probes.push(async move {
+                (
+                    id,
+                    workload,
+                    silence,
+                    if is_replaced { Probe::Replaced } else { probe(workload).await },
+                )
+            });
         }
     }
     let probed: Vec<_> =
@@ -118,7 +134,8 @@ async fn dead(
             Probe::Closed => Some(WorkloadFault::Crashed),
             Probe::Expired => Some(WorkloadFault::Expired),
             Probe::Unreachable if silence >= INTERVAL => Some(WorkloadFault::Unreachable),
-            Probe::Unreachable | Probe::Open | Probe::Unnecessary => None,
+            Probe::Impossible if is_dead => Some(WorkloadFault::Unreachable),
+            Probe::Unreachable | Probe::Open | Probe::Replaced | Probe::Impossible => None,
         };
         if is_dead {
             tracing::warn!(
@@ -141,7 +158,7 @@ fn is_dead(probe: Probe, silence: Duration, [connected_count, silent_count]: [us
         Probe::Closed => true,
         // The last ones stay, because the registry misses a renewal that was made without a quorum.
         Probe::Expired => connected_count > 0,
-        Probe::Unnecessary => silence >= RECONNECT_LIMIT,
+        Probe::Replaced | Probe::Impossible => silence >= RECONNECT_LIMIT,
         // If most of a pool is unreachable, the network between it and the cluster is the likelier cause.
         Probe::Unreachable => {
             (silence >= INTERVAL && connected_count >= silent_count)
@@ -151,9 +168,7 @@ fn is_dead(probe: Probe, silence: Duration, [connected_count, silent_count]: [us
 }
 
 async fn probe(workload: &Workload) -> Probe {
-    let address =
-        workload.registration.address.filter(|_| workload.state() == WorkloadState::Healthy);
-    let Some(address) = address else { return Probe::Unnecessary };
+    let Some(address) = workload.registration.address else { return Probe::Impossible };
     match timeout(PROBE_TIMEOUT, TcpStream::connect(address)).await {
         Ok(Ok(_)) if workload.registration.certificate_expires_s < now_ms() / 1_000 => {
             Probe::Expired

@@ -279,6 +279,7 @@ fn bounded(status: SidecarStatus) -> SidecarStatus {
             .address
             .filter(|it| !it.ip().is_unspecified() && !it.ip().is_multicast() && it.port() != 0),
         standby: status.standby,
+        has_other_role: status.has_other_role,
         ports: (status.ports.into_iter().take(protocol::PORT_MAX_COUNT))
             .map(|(service, it)| (text(service), ServedPort { pool: text(it.pool), ..it }))
             .collect(),

@@ -126,7 +126,7 @@ fn render(status: &MeshStatus) -> String {
             (&rotation.waiting_nodes, "Waiting for these nodes; start them if they are down:"),
             (
                 &rotation.waiting_workloads,
-                "Waiting for these workloads; their sidecars must be connected and up to date:",
+                "Waiting for these workloads; their sidecars must be connected and up to date. Revoke any that no longer exist:",
             ),
             (
                 &rotation.stopped_workloads,

@@ -178,8 +178,8 @@ async fn a_sidecar_that_enrolls_again_replaces_its_old_workload_and_keeps_its_dr
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn connections_that_stay_on_a_standby_are_reported() -> Result<()> {
     let shop = Shop::on_one_node().await?;
-    let origin = Origin::start(&shop.lab.host("db-2", 27)?).await?;
-    let standby = Sidecar::prepare(&shop.cluster, origin.host(), "db", Some(origin.tcp())).await?;
+    let (host, app) = (shop.lab.host("db-2", 27)?, shop.orders[1].1.tcp());
+    let standby = Sidecar::prepare(&shop.cluster, &host, "db", Some(app)).await?;
     let mut standby = standby.with(&[], &["--standby"]);
     standby.resume()?;
     shop.cluster.client().drain_workload("db", "db-1", true).await?;

@@ -146,6 +146,46 @@ async fn no_request_is_lost_when_consul_restarts_or_all_its_instances_are_replac
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Consul and root; run `cargo xtask discovery`"]
+async fn a_node_that_cannot_reach_consul_takes_its_members_from_the_other_node() -> Result<()> {
+    let lab = Lab::namespaces()?;
+    let (pair, consul, mut origins) = with_consul(&lab).await?;
+    let load = pair.load().await?;
+    let cut_off = pair.cluster.nodes[0].host();
+    cut_off.ip_command(&format!("route add unreachable {}", lab.address(40))).await?;
+    pair.expect_problem("discovery_failing", Some("takes its members from node lb2")).await?;
+    for (old, new, expected) in [(0, 2, ["b", "c"]), (1, 3, ["c", "d"])] {
+        register(&consul, "shop", origins[new].name(), origins[new].http()).await?;
+        deregister(&consul, origins[old].name()).await?;
+        pair.expect_members(&expected).await?;
+        origins[old].kill()?;
+        origins[new].wait_for_requests(10, LIMIT).await?;
+    }
+    cut_off.ip_command(&format!("route del unreachable {}", lab.address(40))).await?;
+    pair.expect_problem("discovery_failing", None).await?;
+    expect_no_loss(load).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Consul; run `cargo xtask discovery`"]
+async fn a_check_rolls_back_a_wrong_token_although_no_request_fails() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let (pair, _consul, _origins) = with_consul(&lab).await?;
+    let (load, mut file) = (pair.load().await?, pair.file.clone());
+    file["discovery_sources"][0]["spec"]["acl_token"] = "".into();
+    let mut options = ballast_client::ApplyOptions::default();
+    (options.confirm_within_ms, options.write.auto_confirm) = (Some(60_000), true);
+    let client = pair.cluster.client();
+    client.apply_with(&file, &options).await?;
+    wait_for("the check", LIMIT * 2, async || {
+        client.unconfirmed().await.is_ok_and(|it| it.is_empty())
+    })
+    .await?;
+    pair.expect_problem("change_failed_check", Some("listed no instance")).await?;
+    expect_no_loss(load).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs Consul; run `cargo xtask discovery`"]
 async fn a_canary_needs_instances_of_its_own_that_consul_still_lists() -> Result<()> {
     let lab = Lab::loopback()?;

@@ -38,7 +38,10 @@ fn of_node((node, status): (String, DiscoveryStatus)) -> AnyView {
         (None, false) => (Tone::Accent, tr!("Connecting")),
     };
     let available = match status.available.join(", ") {
-        _ if !status.is_connected => String::new(),
+        _ if !status.is_connected => status
+            .relayed_by
+            .map(|node| say!("Takes its members from node {node}", node))
+            .unwrap_or_default(),
         names if names.is_empty() => {
             tr!("No services. A container needs the label ballast.service.").to_owned()
         }

@@ -8,10 +8,14 @@ diagnoses! {
     /// What is wrong with service discovery.
     #[non_exhaustive]
     DiscoveryProblem {
-        /// A node cannot read a discovery source. Its pools keep their last members.
-        Failing(Warning, "discovery_failing") { discovery_source: String, node: String, error: String }
+        /// A node cannot read a discovery source. It uses the view of the node `relayed_by`, or else keeps its last members.
+        Failing(Warning, "discovery_failing") { discovery_source: String, node: String, error: String, relayed_by: Option<String> }
         about Subject::new(Kind::DiscoverySource, discovery_source).on(node);
-        says "node {node} cannot read discovery source {discovery_source}, so its pools keep their last members: {error}";
+        says "node {node} cannot read discovery source {discovery_source}, so {meanwhile}: {error}",
+            meanwhile = match relayed_by {
+                Some(other) => phrase!("it takes its members from node {other}", other),
+                None => phrase!("its pools keep their last members"),
+            };
 
         /// A source has no healthy instance of a pool's service. The pool keeps the last members, except for those in
         /// maintenance.

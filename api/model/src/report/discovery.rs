@@ -18,6 +18,9 @@ pub struct DiscoveryStatus {
     /// The ID and parameters of `error`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error_key: Option<Box<MessageKey>>,
+    /// The node whose view of the source this node uses, while it cannot read the source itself.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub relayed_by: Option<String>,
     /// The names of the services in the source, up to 256.
     pub available: Vec<String>,
     /// The services that pools use.

@@ -7,9 +7,11 @@
 
 #![forbid(unsafe_code)]
 
+mod feed;
 mod listing;
 mod members;
 mod problems;
+mod relay;
 mod sites;
 mod sources;
 mod stored;
@@ -51,9 +53,16 @@ impl Feature for Discovery {
 
     fn peer_routes(&self) -> Router {
         sites::task::peer_router(self.watcher.clone())
+            .merge(relay::peer_router(self.watcher.clone()))
     }
 
     fn spawn(&self, app: &Arc<App>, tasks: &mut TaskGroup) {
+        if let Some(watcher) = self.watcher.clone() {
+            let app = Arc::clone(app);
+            tasks.spawn("discovery relay", |stop| async move {
+                stop.run_until_cancelled(relay::run(&app, &watcher)).await;
+            });
+        }
         let app = Arc::clone(app);
         tasks.spawn("sites from labels", |stop| async move {
             stop.run_until_cancelled(sites::task::run(&app)).await;
@@ -98,7 +107,8 @@ impl Feature for Discovery {
     fn warnings(&self, config: &Config, is_edited: Selector<'_>) -> Vec<Warning> {
         let sources =
             config.discovery_sources.iter().filter(|it| is_edited(Kind::DiscoverySource, &it.name));
-        sources.filter_map(|it| sites::no_longer_allowed(config, &it.name)).collect()
+        let revoked = sources.filter_map(|it| sites::warnings::no_longer_allowed(config, &it.name));
+        revoked.chain(sites::warnings::withdrawn(config, is_edited)).collect()
     }
 
     fn report(&self, status: &mut NodeStatus) {

@@ -1,16 +1,17 @@
 //! What a source has reported, in a form that is the same for all types of sources.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 
 use ballast_model::discovery::SiteClaim;
 use ballast_model::{Message, message};
+use serde::{Deserialize, Serialize};
 
 /// Most characters of each of the two parts of an instance's name.
 const NAME_PART_MAX_CHARS: usize = 128;
 
 /// One successful response.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Listing {
     /// Instances of other services show which addresses have been reused.
     pub(crate) instances: Vec<Instance>,
@@ -19,10 +20,12 @@ pub(crate) struct Listing {
     pub(crate) claims: BTreeSet<SiteClaim>,
     /// Whether an instance that is missing has certainly stopped. A catalog may only have lost or hidden it.
     pub(crate) is_complete: bool,
+    /// Whether its addresses may reach something else from another node.
+    pub(crate) is_local: bool,
 }
 
 /// A container, or a registration in Consul.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Instance {
     /// See [`instance_name`].
     pub(crate) name: String,
@@ -35,7 +38,7 @@ pub(crate) struct Instance {
     pub(crate) port: Option<u16>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Condition {
     Ready,
     /// Starting, stopping, or failing a health check.
@@ -44,14 +47,14 @@ pub(crate) enum Condition {
     Maintenance,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum Location {
     /// No other instance has this address.
     Own(IpAddr),
     /// The address of a host, where other instances use other ports.
     Shared(IpAddr),
     /// Where each of its ports is published, by its number and whether it is UDP.
-    Published(BTreeMap<(u16, bool), SocketAddr>),
+    Published(Vec<((u16, bool), SocketAddr)>),
     /// Why it has no usable address.
     Unknown(Message),
 }
@@ -69,7 +72,7 @@ impl Instance {
             Location::Own(ip) | Location::Shared(ip) => Ok(SocketAddr::new(*ip, port?)),
             Location::Published(all) => {
                 let port = port?;
-                all.get(&(port, is_udp)).copied().ok_or_else(|| {
+                all.iter().find(|it| it.0 == (port, is_udp)).map(|it| it.1).ok_or_else(|| {
                     message!(
                         "discovery.not_published",
                         "its port {port} is not published on an address that this node can use",
@@ -86,7 +89,7 @@ impl Instance {
         match &self.location {
             Location::Own(ip) => *ip == address.ip(),
             Location::Shared(_) => self.address(None, false).is_ok_and(|it| it == address),
-            Location::Published(all) => all.values().any(|it| *it == address),
+            Location::Published(all) => all.iter().any(|it| it.1 == address),
             Location::Unknown(_) => false,
         }
     }

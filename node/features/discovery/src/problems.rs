@@ -23,6 +23,7 @@ pub(crate) fn all(config: &Config, nodes: &[NodeReport]) -> Problems {
                 discovery_source: source.name.clone(),
                 node: node.clone(),
                 error: short(error),
+                relayed_by: source.relayed_by.clone(),
             };
             causes.push(Diagnostic::from(problem).with_error_key(source.error_key.as_deref()));
         }
@@ -30,7 +31,11 @@ pub(crate) fn all(config: &Config, nodes: &[NodeReport]) -> Problems {
             services.entry((&service.pool, &service.service)).or_default().push((node, service));
         }
     }
+    let mut unused = Vec::new();
     for ((pool, name), seen) in services {
+        if seen.iter().any(|it| it.1.member_count > 0 && !it.1.is_empty) {
+            unused.extend(sites::unused(config, pool));
+        }
         let empty = || seen.iter().filter(|it| it.1.is_empty);
         if let Some(member_count) = empty().map(|it| it.1.member_count).min() {
             let nodes = empty().map(|it| it.0.clone()).collect();
@@ -57,11 +62,14 @@ pub(crate) fn all(config: &Config, nodes: &[NodeReport]) -> Problems {
         }
     }
     let claims = sites::claims(nodes().flat_map(|it| &it.discovery));
-    let refusals = if claims.is_empty() {
+    let mut refusals = if claims.is_empty() {
         Vec::new()
     } else {
         sites::plan(config, &claims, |_, _| false).refusals
     };
+    refusals.extend(
+        unused.into_iter().filter(|it| claims.iter().any(|claim| claim.0.service == it.service)),
+    );
     let faults = refusals.into_iter().take(REFUSAL_MAX_COUNT).map(|it| {
         let problem = DiscoveryProblem::SiteRefused {
             discovery_source: it.source,

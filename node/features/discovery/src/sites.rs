@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use ballast_api::base::controlled::LABEL;
 use ballast_api::base::crypto::random_id;
 use ballast_model::discovery::{DiscoveryStatus, SiteClaim};
-use ballast_model::plan::Warning;
 use ballast_model::resource::Labels;
 use ballast_model::spec::discovery_source::{CONTROLLER, LabelSites, is_edited};
 use ballast_model::spec::site::{ANY_DOMAIN, covers};
@@ -18,6 +17,7 @@ use ballast_model::{
 };
 
 pub(crate) mod task;
+pub(crate) mod warnings;
 
 /// Marks a site that was disabled because its domains are not allowed. It is enabled again when they are.
 const SUSPENDED: &str = "ballast.lb/suspended";
@@ -234,6 +234,24 @@ fn bypass(config: &Config, service: &str, source: &str) -> Option<Message> {
     ))
 }
 
+/// Why the containers of a site get no traffic, if it has moved to another pool, as after a rollout.
+pub(crate) fn unused(config: &Config, service: &str) -> Option<Refusal> {
+    let site = &config.sites.get(service).filter(|it| is_own(&it.labels))?.spec;
+    let is_used = site
+        .references()
+        .iter()
+        .any(|it| it.target.kind == Kind::Pool && it.target.name == service);
+    let source =
+        config.pools.get(service).filter(|_| !is_used)?.spec.services.first()?.source.clone();
+    let why = message!(
+        "discovery.pool_replaced",
+        "its site uses pool {pool} instead, so its containers get no traffic; remove them, or roll the site out to pool {service}",
+        pool = site.pool,
+        service
+    );
+    Some(Refusal { source, service: service.to_owned(), why })
+}
+
 /// A site that a change deletes, and that the labels would create again.
 pub(crate) fn deleted_in_vain<'a>(
     before: &Config,
@@ -248,26 +266,6 @@ pub(crate) fn deleted_in_vain<'a>(
     deleted.peek()?;
     let changes = plan(after, claims, |_, _| false).changes;
     deleted.find(|it| changes.contains_key(*it))
-}
-
-/// Warns of the domains that a source's sites have, and that its settings do not allow.
-pub(crate) fn no_longer_allowed(config: &Config, source: &str) -> Option<Warning> {
-    let settings = config.discovery_sources.get(source)?.spec.sites.as_ref()?;
-    let pools = config
-        .pools
-        .iter()
-        .filter(|it| is_own(&it.labels) && it.spec.services.iter().any(|it| it.source == source));
-    let domains = pools.filter_map(|it| config.sites.get(&it.name)).flat_map(|it| &it.spec.domains);
-    let mut lost = domains.filter(|domain| !settings.domains.iter().any(|it| covers(it, domain)));
-    let domain = lost.next()?;
-    let message = message!(
-        "discovery.domains_revoked",
-        "sites.domains no longer allows {domain}, which will be removed in {seconds} s (domains affected: {count})",
-        domain,
-        seconds = settings.delete_after_s,
-        count = lost.count() + 1
-    );
-    Some(Warning::about("label_domains_revoked", Kind::DiscoverySource, source, message))
 }
 
 fn taken(domain: &str, kind: Kind, name: &str) -> Message {
@@ -299,18 +297,7 @@ fn edits(config: &Config, name: &str, settings: &LabelSites, parts: &BTreeSet<Pa
     let sources: Vec<_> = parts.iter().filter_map(Part::source).collect();
     if domains.is_empty() || sources.is_empty() {
         // A site that was created again would lack what someone has added, such as authentication.
-        let is_site_edited = site.is_some_and(|it| is_edited(name, &it.spec));
-        let is_pool_edited = pool.is_some_and(|it| {
-            let services =
-                it.spec.services.iter().map(|it| PoolService::new(&it.source, name)).collect();
-            it.spec
-                != PoolSpec {
-                    services,
-                    discovered_states: it.spec.discovered_states.clone(),
-                    ..new_pool()
-                }
-        });
-        if is_site_edited || is_pool_edited {
+        if is_customized(config, name) {
             return site.and_then(|it| suspend_or_resume(it, settings)).into_iter().collect();
         }
         return site.map(delete).into_iter().chain(pool.map(delete)).collect();
@@ -337,6 +324,23 @@ fn edits(config: &Config, name: &str, settings: &LabelSites, parts: &BTreeSet<Pa
         .into_iter()
         .chain(put(name, pool, pool_spec, AnyDraft::Pool))
         .collect()
+}
+
+/// Whether someone has edited the site or the pool of a service.
+fn is_customized(config: &Config, name: &str) -> bool {
+    let (site, pool) = (config.sites.get(name), config.pools.get(name));
+    let is_site_edited = site.is_some_and(|it| is_edited(name, &it.spec));
+    let is_pool_edited = pool.is_some_and(|it| {
+        let services =
+            it.spec.services.iter().map(|it| PoolService::new(&it.source, name)).collect();
+        it.spec
+            != PoolSpec {
+                services,
+                discovered_states: it.spec.discovered_states.clone(),
+                ..new_pool()
+            }
+    });
+    is_site_edited || is_pool_edited
 }
 
 /// Disables a site without containers while its domains are not allowed, and enables it again when they are.

@@ -1,9 +1,8 @@
 //! Runs the feeds that the configuration needs, and publishes the members of each pool.
 //!
-//! Invariant: nothing here needs a quorum, and a feed that fails changes no member.
+//! Invariant: nothing here needs a quorum, and a feed that fails changes no member unless another node relays its listing.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Instant;
@@ -12,12 +11,14 @@ use ballast_balance::{DiscoveredMap, PoolDiscovered};
 use ballast_model::discovery::DiscoveryStatus;
 use ballast_model::{Config, Message, PoolService, Protocol, Snapshot};
 use ballast_raft_store::ClusterKey;
-use tokio::sync::{Notify, watch};
-use tokio::task::{AbortHandle, JoinSet};
+use tokio::sync::{Notify, mpsc, watch};
+use tokio::task::AbortHandle;
 use tokio::time::sleep_until;
 
+use crate::feed::{Feed, FeedKey, FeedState};
 use crate::members::Members;
-use crate::sources::{Latest, Outlet, Query, Source};
+use crate::relay::Relayed;
+use crate::sources::Source;
 use crate::stored;
 
 /// Most names of services in a status.
@@ -28,24 +29,15 @@ pub struct Watcher {
     snapshot: watch::Sender<Arc<Snapshot>>,
     members: watch::Receiver<DiscoveredMap>,
     report: watch::Receiver<Report>,
+    relayed: mpsc::Sender<Vec<Relayed>>,
     task: AbortHandle,
 }
 
 #[derive(Default)]
 struct Report {
     sources: Vec<DiscoveryStatus>,
+    feeds: Vec<FeedState>,
     has_queried_all: bool,
-}
-
-/// The name of a source, and a query to it.
-type FeedKey = (String, Query);
-
-struct Feed {
-    source: Source,
-    latest: watch::Receiver<Latest>,
-    has_failed: bool,
-    /// Dropping it ends the feed.
-    _task: JoinSet<Infallible>,
 }
 
 /// One service of one pool.
@@ -79,8 +71,9 @@ impl Watcher {
         let (feeds, entries, wake) = Default::default();
         let task = Task { keys, wake, feeds, entries, members: sender, report: reporter };
         let keep = stored::keep(state_dir.to_owned(), members.clone());
-        let task = tokio::spawn(async { tokio::join!(task.run(snapshots), keep) }).abort_handle();
-        Self { snapshot, members, report, task }
+        let (relayed, inbox) = mpsc::channel(1);
+        let task = tokio::spawn(async { tokio::join!(task.run(snapshots, inbox), keep) });
+        Self { snapshot, members, report, relayed, task: task.abort_handle() }
     }
 
     /// Watches the sources and services of `snapshot` from now on.
@@ -107,10 +100,33 @@ impl Watcher {
     pub fn statuses(&self) -> Vec<DiscoveryStatus> {
         self.report.borrow().sources.clone()
     }
+
+    pub(crate) fn feeds(&self) -> Vec<FeedState> {
+        self.report.borrow().feeds.clone()
+    }
+
+    /// Waits until a feed fails.
+    pub(crate) async fn failing_feeds(&self) -> Vec<FeedState> {
+        if self.report.clone().wait_for(|it| it.feeds.iter().any(|it| it.has_failed)).await.is_err()
+        {
+            std::future::pending::<()>().await;
+        }
+        self.feeds().into_iter().filter(|it| it.has_failed).collect()
+    }
+
+    pub(crate) async fn relay(&self, listings: Vec<Relayed>) {
+        if !listings.is_empty() {
+            let _stopped = self.relayed.send(listings).await;
+        }
+    }
 }
 
 impl Task {
-    async fn run(mut self, mut snapshots: watch::Receiver<Arc<Snapshot>>) {
+    async fn run(
+        mut self,
+        mut snapshots: watch::Receiver<Arc<Snapshot>>,
+        mut inbox: mpsc::Receiver<Vec<Relayed>>,
+    ) {
         let mut expires_at = None::<Instant>;
         loop {
             let expiry = sleep_until(expires_at.unwrap_or_else(Instant::now).into());
@@ -124,6 +140,13 @@ impl Task {
                     self.follow(&snapshot.state.config);
                 }
                 () = self.wake.notified() => {}
+                Some(listings) = inbox.recv() => {
+                    for relayed in listings {
+                        if let Some(feed) = self.feeds.get_mut(&relayed.feed) {
+                            feed.accept(relayed);
+                        }
+                    }
+                }
                 () = expiry, if expires_at.is_some() => {}
             }
             expires_at = self.update(Instant::now());
@@ -187,12 +210,11 @@ impl Task {
         }
         self.feeds.retain(|key, feed| wanted.get(key).is_some_and(|it| it.is_same(&feed.source)));
         for (key, source) in wanted {
-            self.feeds.entry(key).or_insert_with_key(|(_, query)| {
-                let ((sender, latest), mut task) = (watch::channel(None), JoinSet::new());
-                let outlet = Outlet { latest: sender, wake: Arc::clone(&self.wake) };
-                task.spawn(source.clone().feed(query.clone(), self.keys.clone(), outlet));
-                Feed { source: source.clone(), latest, has_failed: false, _task: task }
+            let feed = self.feeds.entry(key).or_insert_with_key(|(_, query)| {
+                Feed::start(source, query, &self.keys, &self.wake)
             });
+            // A new label changes only the revision.
+            feed.source = source.clone();
         }
     }
 
@@ -269,6 +291,7 @@ impl Task {
                 Some(Err(Message { text, key, .. })) => {
                     (status.is_connected, status.error, status.error_key) =
                         (false, Some(text.clone()), key.clone());
+                    status.relayed_by = feed.relaying_node();
                 }
                 None => (status.is_connected, is_waiting) = (false, true),
             }
@@ -281,28 +304,9 @@ impl Task {
             }
         }
         let sources = sources.into_values().collect();
+        let feeds = self.feeds.iter().map(|(key, feed)| feed.state(key)).collect();
         self.report.send_modify(|it| {
-            *it = Report { sources, has_queried_all: it.has_queried_all || !is_waiting }
+            *it = Report { sources, feeds, has_queried_all: it.has_queried_all || !is_waiting }
         });
-    }
-}
-
-impl Feed {
-    /// The latest result, and whether it is new. Logs a failure and a recovery once.
-    fn take(&mut self, (source, query): &FeedKey) -> (Latest, bool) {
-        let latest = self.latest.borrow_and_update();
-        let (service, error) =
-            (query.as_ref().map(|it| &it.0), latest.as_ref().and_then(|it| it.as_ref().err()));
-        match (std::mem::replace(&mut self.has_failed, error.is_some()), error) {
-            (false, Some(error)) => tracing::warn!(
-                source,
-                service,
-                error = error.text,
-                "cannot read a discovery source"
-            ),
-            (true, None) => tracing::info!(source, service, "a discovery source has recovered"),
-            _ => {}
-        }
-        (latest.clone(), latest.has_changed())
     }
 }

@@ -23,7 +23,10 @@ pub(super) fn render(status: &Value, colours: bool) -> String {
         };
         let name = node["node"].as_str().unwrap_or_default();
         let state = match (&seen.error, seen.is_connected) {
-            (Some(_), _) => Field::toned("failing", Tone::Bad),
+            (Some(_), _) => match &seen.relayed_by {
+                Some(other) => Field::toned(format!("failing, relayed by {other}"), Tone::Between),
+                None => Field::toned("failing", Tone::Bad),
+            },
             (None, true) => Field::toned("connected", Tone::Good),
             (None, false) => "connecting".into(),
         };

@@ -67,9 +67,22 @@ fn a_site_is_withdrawn_when_another_site_protects_its_containers() {
         "protections": [{ "name": "office", "allow_sources": ["192.0.2.0/24"] }],
     });
     let config = with(&config, Kind::Site, json!({ "name": "staff", "spec": site }));
-    let (config, refusals) = apply(&config, &claims, true);
+    let warning_count = |config, site| warnings::withdrawn(config, &|_, name| name == site).len();
+    assert_eq!((warning_count(&config, "staff"), warning_count(&config, "bank")), (1, 0));
+    let (after, refusals) = apply(&config, &claims, true);
     assert_eq!(refusals, ["discovery.service_in_use"]);
-    assert_eq!(domains(&config, "blog"), "");
+    assert_eq!(warning_count(&after, "staff"), 0);
+    assert_eq!(domains(&after, "blog"), "");
+}
+
+#[test]
+fn containers_that_their_site_no_longer_uses_are_reported() {
+    let (config, _) = apply(&config(), &["a blog blog.test"], true);
+    assert!(unused(&config, "blog").is_none() && unused(&config, "pay").is_none());
+    let site = json!({ "domains": ["blog.test"], "virtual_servers": ["http"], "pool": "own" });
+    let config =
+        with(&config, Kind::Site, json!({ "name": "blog", "labels": own_labels(), "spec": site }));
+    assert_eq!(unused(&config, "blog").unwrap().why.id(), Some("discovery.pool_replaced"));
 }
 
 #[test]
@@ -129,10 +142,13 @@ fn a_renamed_service_gets_its_domain_without_the_delay() {
 #[test]
 fn narrowing_the_allowed_domains_is_a_warning() {
     let (config, _) = apply(&config(), &["a shop shop.test"], false);
-    assert!(no_longer_allowed(&config, "a").is_none());
+    assert!(warnings::no_longer_allowed(&config, "a").is_none());
     assert!(
-        no_longer_allowed(&with(&config, Kind::DiscoverySource, source("a", "*.tset")), "a")
-            .is_some()
+        warnings::no_longer_allowed(
+            &with(&config, Kind::DiscoverySource, source("a", "*.tset")),
+            "a"
+        )
+        .is_some()
     );
 }
 

@@ -126,10 +126,11 @@ impl Client<'_> {
         }
         let allows_loopback = self.spec.allow_loopback;
         let instances = stream::iter(entries).map(|it| it.into_instance(allows_loopback));
-        Ok(Listing {
-            instances: instances.buffered(NODE_MAX_COUNT).collect().await,
-            ..Listing::default()
-        })
+        let instances: Vec<_> = instances.buffered(NODE_MAX_COUNT).collect().await;
+        let is_local = instances
+            .iter()
+            .any(|it| matches!(it.location, Location::Shared(ip) if ip.is_loopback()));
+        Ok(Listing { instances, is_local, ..Listing::default() })
     }
 
     /// Everything that is registered on the nodes of the last members, as entries of no service.

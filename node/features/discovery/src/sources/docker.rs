@@ -79,7 +79,9 @@ async fn list(
     let host = endpoint.host_address().await?;
     let mut stopping = events.stopping.lock().unwrap_or_else(PoisonError::into_inner);
     stopping.retain(|_, at| at.elapsed() < STOP_TIME);
-    let mut listing = Listing { is_complete: !all.is_empty(), ..Listing::default() };
+    // Each machine can have a container network with the same addresses.
+    let is_local = host.is_loopback() || !source.spec.published_ports;
+    let mut listing = Listing { is_complete: !all.is_empty(), is_local, ..Listing::default() };
     for container in all {
         let is_fit = !stopping.contains_key(&container.id)
             && unhealthy.iter().all(|it| it.id != container.id);

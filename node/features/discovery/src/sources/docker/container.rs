@@ -131,8 +131,8 @@ impl Container {
                     (!ip.is_loopback() || host.is_loopback())
                         .then_some((port, SocketAddr::new(ip, it.public)))
                 });
-            // Of two bindings of a port, the first is kept, which is that of IPv4.
-            return Location::Published(published.rev().collect());
+            // Of two bindings of a port, the first is used, which is that of IPv4.
+            return Location::Published(published.collect());
         }
         let networks =
             networks().filter(|(name, _)| source.network.as_ref().is_none_or(|it| it == *name));

@@ -63,12 +63,14 @@ pub(super) fn cards(name: String, document: Memo<Value>, past: MetricsHistory) -
         let sites = listing::sites(live.declared.read().as_ref()?, &hosts.read());
         sites.into_iter().find(|it| it.is_resource && it.name == *name.read_value())
     });
+    let has_rollout = Memo::new(move |_| rollout::unfinished(&document.read()).is_some());
     view! {
         {tiles(page, listed, hosts)}
+        {move || has_rollout.get().then(|| untrack(|| rollout::card(page)))}
         <div class="columns">{domains(page, listed, hosts)} {features::card(page)}</div>
         {rules::routes(page)}
         {rules::protections(page)}
-        {rollout::card(page)}
+        {move || (!has_rollout.get()).then(|| untrack(|| rollout::card(page)))}
         {change.dialog()}
     }
     .into_any()

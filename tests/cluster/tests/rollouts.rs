@@ -191,6 +191,21 @@ async fn a_dead_canary_gets_no_clients_without_a_quorum_and_is_rolled_back_later
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn without_a_quorum_the_status_says_how_to_take_the_canary_out() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let mut shop = Shop::start(Cluster::three_nodes(&lab).await?, |_| {}).await?;
+    shop.cluster.use_node(0).await?;
+    shop.roll_out().await?;
+    shop.wait_until(|it| it.state == RolloutState::Running).await?;
+    shop.cluster.nodes[1..].iter_mut().try_for_each(Node::sigkill)?;
+    let is_reported =
+        |it: &ClusterStatus| it.diagnostics.iter().any(|it| it.code == "rollout_frozen");
+    shop.cluster.wait_for_status("the frozen rollout", LIMIT, is_reported).await?;
+    shop.cluster.ctl().run(["member", "force-offline", "v2", "a", "--wait"]).await?;
+    shop.expect("a=b", "v1").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_promotion_keeps_sessions_and_outlasts_a_routine_apply() -> Result<()> {
     let lab = Lab::loopback()?;
     let mut shop = Shop::start(Cluster::one_node(&lab).await?, |_| {}).await?;
@@ -339,5 +354,10 @@ async fn a_checked_commit_confirms_itself_or_is_rolled_back_with_the_evidence() 
     let has_evidence =
         bad.0.problems.iter().any(|it| it.contains("more requests to sites/shop failed"));
     ensure!(bad.1 == "v1" && has_evidence, "{:?}", bad.0.problems);
+    ensure!(
+        !bad.0.problems.iter().any(|it| it.contains("was not confirmed")),
+        "{:?}",
+        bad.0.problems
+    );
     Ok(())
 }

@@ -10,6 +10,7 @@ use ballast_model::spec::site::rollout::{
 use leptos::prelude::*;
 use leptos::task::spawn_local;
 use serde::Deserialize;
+use serde_json::Value;
 
 use super::Page;
 use crate::components::{Button, Table, Toasts, state_badge};
@@ -21,12 +22,22 @@ use crate::session::explain_write;
 /// How often the measurements of an active rollout are loaded, in ms.
 const REFRESH_MS: u64 = 2_000;
 
+pub(super) fn unfinished(site: &Value) -> Option<Rollout> {
+    let stored = Rollout::deserialize(&site["spec"]["rollout"]).ok();
+    stored.filter(|it| it.state != RolloutState::Finished)
+}
+
+/// Whether a rollout sends a share of the site's own pool's requests to its canary.
+pub(super) fn divides_rest(site: &Value) -> bool {
+    unfinished(site).is_some_and(|it| {
+        it.settings.route.is_none()
+            && matches!(it.state, RolloutState::Running | RolloutState::Paused)
+    })
+}
+
 pub(super) fn card(page: Page) -> AnyView {
     let (title, is_starting) = (tr!("Automatic rollout"), RwSignal::new(false));
-    let rollout = Memo::new(move |_| {
-        let stored = Rollout::deserialize(&page.document.read()["spec"]["rollout"]).ok();
-        stored.filter(|it| it.state != RolloutState::Finished)
-    });
+    let rollout = Memo::new(move |_| unfinished(&page.document.read()));
     let state = Memo::new(move |_| rollout.read().as_ref().map(|it| it.state));
     let can_start = move || {
         page.may_change.get() && !state.get().is_some_and(|it| RolloutAction::Abort.applies_to(it))
@@ -41,7 +52,7 @@ pub(super) fn card(page: Page) -> AnyView {
         Some(rollout) => progress(&rollout),
         None => {
             let text = tr!(
-                "A rollout moves traffic to another pool in steps, and rolls back if that pool has more errors or is slower."
+                "A rollout moves traffic to another pool in steps, and rolls back if that pool has more errors or is slower. For a fixed share, click Canary… under Routes."
             );
             view! { <p class="quiet">{text}</p> }.into_any()
         }

@@ -47,6 +47,10 @@ pub(super) fn routes(page: Page) -> AnyView {
         .into_any()
     };
     let rest = move || match pool.get() {
+        Some(_) if super::rollout::divides_rest(&page.document.read()) => {
+            tr!("Routes are tried in order. The rollout divides the requests that no route takes.")
+                .to_owned()
+        }
         Some(pool) => {
             say!("Routes are tried in order. Requests that no route takes go to pool {pool}.", pool)
         }

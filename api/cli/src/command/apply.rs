@@ -10,7 +10,7 @@ use ballast_model::{Kind, Plan, PlanOptions, Problem, Rejection};
 use clap::Args;
 use serde_json::Value;
 
-use super::unconfirmed::{duration_ms, reminder};
+use super::unconfirmed::{duration_ms, reminder, with_retries};
 use super::{Context, carried_out, label, write_options};
 use crate::contexts;
 use crate::declaration::Declaration;
@@ -232,7 +232,8 @@ impl Apply {
             let own = report.applied.then_some(report.index);
             // An earlier run may have made part of the change, or all of it.
             let is_declared = |it: &_| report.plan.items.iter().any(|item| item.resource == *it);
-            let earlier = client.unconfirmed().await?.into_iter().filter(|it| {
+            let pending = with_retries(async || client.unconfirmed().await).await?;
+            let earlier = pending.into_iter().filter(|it| {
                 it.auto_confirm && Some(it.change) != own && it.resources.iter().any(is_declared)
             });
             for change in own.into_iter().chain(earlier.map(|it| it.change)) {

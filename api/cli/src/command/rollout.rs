@@ -148,6 +148,15 @@ impl Status {
                 comparison(&rollout).map(|it| format!("\n\n{}", it.render(output.colours())));
             output.print(&format!("{}{}", summary(&rollout), table.unwrap_or_default()))?;
         }
+        if rollout.state.is_active() {
+            let problems = client.status().await.map(|it| it.diagnostics).unwrap_or_default();
+            let of_site = problems
+                .iter()
+                .filter(|it| it.resource.as_ref().is_some_and(|it| it.name == self.site));
+            for problem in of_site.filter(|it| it.code.starts_with("rollout_")) {
+                note(&format!("warning: {}", safe(&problem.message)));
+            }
+        }
         match self.watch && rollout.state != RolloutState::Promoted {
             true => Err(Failure::Unfinished(format!(
                 "pool {} was not promoted",

@@ -165,6 +165,14 @@ pub enum CheckFailure {
     Latency,
     /// Clearly fewer requests succeeded.
     Traffic,
-    /// There was too little traffic to tell, or a node did not report.
+    /// There was too little traffic to tell.
     Inconclusive,
+    /// A node did not report its traffic.
+    SilentNode,
+    /// A discovery source failed, or listed no instance for a pool.
+    Discovery,
+    /// The change removes a site or a domain from labels later.
+    PendingRemoval,
+    /// The change affects calls between sidecars, which the check does not measure.
+    Mesh,
 }

@@ -173,7 +173,8 @@ diagnoses! {
                 phrase!("; later changes to these resources were also rolled back: {names}", names)
             }),
             left = if_any(left, |names| phrase!("; kept because other resources use them: {names}", names));
-        /// A change with `auto_confirm` did not pass its check. `cause` is `errors`, `latency`, `traffic` or `inconclusive`.
+        /// A change with `auto_confirm` did not pass its check. `cause` is `errors`, `latency`, `traffic`, `inconclusive`,
+        /// `silent_node`, `discovery`, `pending_removal` or `mesh`.
         ChangeFailedCheck(Warning, "change_failed_check") {
             change: u64,
             actor: String,
@@ -186,14 +187,18 @@ diagnoses! {
             earlier_error_count: u64,
             earlier_average_ms: u64,
         }
-        says "change {change} by {actor} did not pass its check, because {why}; since the change, {error_count} of \
+        says "change {change} by {actor} did not pass its check and was rolled back, because {why}; since the change, {error_count} of \
             {request_count} requests failed and they took {average_ms} ms on average, compared with {earlier_error_count} of \
             {earlier_request_count} and {earlier_average_ms} ms before it",
             why = match cause {
                 CheckFailure::Errors => phrase!("more requests to {resource} failed", resource),
                 CheckFailure::Latency => phrase!("requests to {resource} took longer", resource),
                 CheckFailure::Traffic => phrase!("clearly fewer requests to {resource} succeeded", resource),
-                CheckFailure::Inconclusive => phrase!("there was too little traffic to tell, a node did not report, or a discovery source failed or listed no instance"),
+                CheckFailure::Inconclusive => phrase!("there was too little traffic to tell"),
+                CheckFailure::SilentNode => phrase!("a node did not report its traffic"),
+                CheckFailure::Discovery => phrase!("a discovery source failed, or listed no instance for a pool"),
+                CheckFailure::PendingRemoval => phrase!("it would have removed a site or a domain from labels later"),
+                CheckFailure::Mesh => phrase!("calls in the service mesh are not measured"),
             };
         /// A certificate's private key was exposed to everyone with read access to the configuration.
         KeyExposed(Warning, "certificate_key_exposed") { certificate: String }

@@ -34,6 +34,12 @@ diagnoses! {
         about Subject::new(Kind::Site, site);
         says "site {site}: the rollout cannot begin, because pool {pool} has no available member on at least one node";
 
+        /// A canary gets traffic while the cluster has no quorum.
+        Frozen(Warning, "rollout_frozen") { site: String, pool: String }
+        about Subject::new(Kind::Site, site);
+        says "site {site}: the rollout cannot continue or roll back without a quorum; to return all clients to the stable \
+              pool, force the members of pool {pool} offline";
+
         /// A step has lasted 30 minutes longer than planned. There is too little traffic, or the canary is close to a limit.
         Undecided(Warning, "rollout_undecided") { site: String, pool: String }
         about Subject::new(Kind::Site, site);

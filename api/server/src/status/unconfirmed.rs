@@ -53,7 +53,12 @@ pub(crate) async fn problems(app: &App, snapshot: &Snapshot) -> Vec<Diagnostic> 
         }
     });
     let failed: Vec<_> = undone.iter().filter_map(|it| failed_check(it)).collect();
-    let undone = undone.into_iter().map(|undone| ClusterProblem::ChangeUndone {
+    let undone = undone.into_iter().filter(|it| !is_told_by_check(it)).map(rollback);
+    waiting.chain(undone.chain(failed).map(Diagnostic::from)).collect()
+}
+
+fn rollback(undone: &UndoneChange) -> ClusterProblem {
+    ClusterProblem::ChangeUndone {
         change: undone.index,
         actor: undone.actor.clone(),
         undone_index: undone.undone_index,
@@ -61,8 +66,15 @@ pub(crate) async fn problems(app: &App, snapshot: &Snapshot) -> Vec<Diagnostic> 
         overwritten: names(&undone.overwritten),
         left: names(&undone.left),
         kept: names(&undone.kept),
-    });
-    waiting.chain(undone.chain(failed).map(Diagnostic::from)).collect()
+    }
+}
+
+/// Whether the problem of the failed check says all there is to say about a rollback.
+fn is_told_by_check(undone: &UndoneChange) -> bool {
+    undone.failed_check.is_some()
+        && undone.overwritten.is_empty()
+        && undone.left.is_empty()
+        && undone.kept.is_empty()
 }
 
 fn failed_check(undone: &UndoneChange) -> Option<ClusterProblem> {
@@ -94,15 +106,10 @@ pub(crate) async fn add_own_problems(call: &Call, status: &mut ClusterStatus) {
             .iter()
             .any(|it| it.index == index && scope::owns_change(scope, config, it))
     };
-    let sees_evidence = |index: u64| {
-        let check = cluster
-            .undone
-            .iter()
-            .find(|it| it.index == index)
-            .and_then(|it| it.failed_check.as_ref());
-        check
-            .and_then(|it| it.resource.as_ref())
-            .is_none_or(|it| scope::sees(scope, config, it.kind, &it.name))
+    let undone = |index: u64| cluster.undone.iter().find(|it| it.index == index);
+    let sees_evidence = |undone: &UndoneChange| {
+        let resource = undone.failed_check.as_ref().and_then(|it| it.resource.as_ref());
+        resource.is_none_or(|it| scope::sees(scope, config, it.kind, &it.name))
     };
     for diagnostic in problems(&call.app, &snapshot).await {
         let own = match diagnostic.read() {
@@ -115,9 +122,13 @@ pub(crate) async fn add_own_problems(call: &Call, status: &mut ClusterStatus) {
             Some(ClusterProblem::ChangeUndone { actor, .. }) if actor == call.actor() => diagnostic,
             // A shared resource may have affected another team's site.
             Some(ClusterProblem::ChangeFailedCheck { change, actor, .. })
-                if actor == call.actor() && sees_evidence(change) =>
+                if actor == call.actor() =>
             {
-                diagnostic
+                match undone(change) {
+                    Some(it) if sees_evidence(it) => diagnostic,
+                    Some(it) if is_told_by_check(it) => rollback(it).into(),
+                    _ => continue,
+                }
             }
             _ => continue,
         };

@@ -49,11 +49,7 @@ async fn check(app: &App, change: &ProvisionalChange) {
     let snapshot = app.snapshot();
     let config = &snapshot.state.config;
     let affected = affected(config, change);
-    // Calls between sidecars are not in the metrics history.
-    let mut is_complete =
-        affected.iter().all(|it| !matches!(it.kind, Kind::Mesh | Kind::MeshService));
-    is_complete &= has_current_members(app, config, &affected).await;
-    is_complete &= !removes_domains_later(app, config, &affected);
+    let mut obstacle = obstacle(app, config, &affected).await;
     let (history, at_s) = (app.store.history().await, change.at_ms / 1_000);
     let undone = snapshot.state.cluster.undone.iter().filter_map(|undone| {
         let made = history.records().rev().find(|it| it.index == undone.index)?;
@@ -66,14 +62,14 @@ async fn check(app: &App, change: &ProvisionalChange) {
     {
         let (periods, has_all_nodes) =
             periods::read(app, config, &resource, (before.clone(), at_s)).await;
-        is_complete &= has_all_nodes;
+        obstacle = obstacle.or((!has_all_nodes).then_some(CheckFailure::SilentNode));
         let mut edits = change.rollback_edits().iter().filter(|it| it.resource() == resource);
         let is_narrowed = edits.any(|it| is_narrowed(config, it));
         measured.push((resource, Periods { is_narrowed, ..periods }));
     }
     let is_last = app.store.confirmable_for(change.index).is_some_and(|it| it <= LAST_CHECK);
     let index = change.index;
-    let (body, note) = match judge(&measured, change.confirm_within_ms / 1_000, is_complete) {
+    let (body, note) = match judge(&measured, change.confirm_within_ms / 1_000, obstacle) {
         Ok(()) => (
             CommandBody::Confirm { change: index },
             format!("the traffic stayed healthy after change {index}"),
@@ -116,15 +112,31 @@ fn is_narrowed(config: &Config, edit: &Edit) -> bool {
     }
 }
 
-/// Whether a source no longer allows a domain of its label sites. Those keep working until `delete_after_s` has passed.
+/// Why healthy traffic would not show that the change is harmless.
+async fn obstacle(
+    app: &App,
+    config: &Config,
+    affected: &BTreeSet<ResourceRef>,
+) -> Option<CheckFailure> {
+    if affected.iter().any(|it| matches!(it.kind, Kind::Mesh | Kind::MeshService)) {
+        // Calls between sidecars are not in the metrics history.
+        Some(CheckFailure::Mesh)
+    } else if removes_domains_later(app, config, affected) {
+        Some(CheckFailure::PendingRemoval)
+    } else {
+        (!has_current_members(app, config, affected).await).then_some(CheckFailure::Discovery)
+    }
+}
+
+/// Whether a site from labels will lose a domain. It keeps working until `delete_after_s` has passed.
 fn removes_domains_later(app: &App, config: &Config, affected: &BTreeSet<ResourceRef>) -> bool {
-    let is_affected = |kind, name: &str| {
-        kind == Kind::DiscoverySource
-            && affected.contains(&ResourceRef { kind, name: name.to_owned() })
-    };
+    let is_affected =
+        |kind, name: &str| affected.contains(&ResourceRef { kind, name: name.to_owned() });
     let mut plan = Plan::default();
     plan.warn(app.features.iter().flat_map(|it| it.warnings(config, &is_affected)));
-    plan.diagnostics.iter().any(|it| it.code == "label_domains_revoked")
+    plan.diagnostics
+        .iter()
+        .any(|it| matches!(&*it.code, "label_domains_revoked" | "label_site_withdrawn"))
 }
 
 /// Whether no affected pool lives on the members that it had before. A wrong URL, token or tag causes no errors at first.
@@ -177,7 +189,7 @@ fn affected(config: &Config, change: &ProvisionalChange) -> BTreeSet<ResourceRef
 fn judge(
     measured: &[(ResourceRef, Periods)],
     within_s: u64,
-    is_complete: bool,
+    obstacle: Option<CheckFailure>,
 ) -> Result<(), FailedCheck> {
     let mut settings = RolloutSettings::new("");
     settings.step_s = u32::try_from(within_s / 2).unwrap_or(u32::MAX);
@@ -200,10 +212,9 @@ fn judge(
     if let Some((resource, periods)) = measured.iter().find(|it| it.1.has_collapsed()) {
         return Err(failed(CheckFailure::Traffic, Some(resource), &periods.sample()));
     }
-    match is_complete && decide(&settings, &sum) == Verdict::Pass {
-        true => Ok(()),
-        false => Err(failed(CheckFailure::Inconclusive, None, &sum)),
-    }
+    let is_undecided = decide(&settings, &sum) != Verdict::Pass;
+    let cause = obstacle.or(is_undecided.then_some(CheckFailure::Inconclusive));
+    cause.map_or(Ok(()), |cause| Err(failed(cause, None, &sum)))
 }
 
 #[cfg(test)]
@@ -222,7 +233,10 @@ mod tests {
         }
     }
 
-    fn cause(sites: &[([u64; 3], [u64; 3])], is_complete: bool) -> Option<CheckFailure> {
+    fn cause(
+        sites: &[([u64; 3], [u64; 3])],
+        obstacle: Option<CheckFailure>,
+    ) -> Option<CheckFailure> {
         let site = ResourceRef { kind: Kind::Site, name: "shop".to_owned() };
         let periods = |it: &(_, _)| Periods {
             before: minute(it.0),
@@ -231,7 +245,7 @@ mod tests {
             is_narrowed: false,
         };
         let measured: Vec<_> = sites.iter().map(|it| (site.clone(), periods(it))).collect();
-        judge(&measured, 120, is_complete).err().map(|it| it.cause)
+        judge(&measured, 120, obstacle).err().map(|it| it.cause)
     }
 
     #[test]
@@ -250,25 +264,25 @@ mod tests {
     #[test]
     fn a_change_is_confirmed_only_if_no_site_suffers() {
         let (busy, idle) = ([50_000, 0, 0], [0; 3]);
-        assert_eq!(cause(&[(busy, busy), (idle, idle)], true), None);
-        assert_eq!(cause(&[(idle, busy)], true), None);
-        assert_eq!(cause(&[(busy, busy)], false), Some(CheckFailure::Inconclusive));
-        assert_eq!(cause(&[(idle, idle)], true), Some(CheckFailure::Inconclusive));
-        assert_eq!(cause(&[], true), Some(CheckFailure::Inconclusive));
+        assert_eq!(cause(&[(busy, busy), (idle, idle)], None), None);
+        assert_eq!(cause(&[(idle, busy)], None), None);
+        assert_eq!(cause(&[(busy, busy)], Some(CheckFailure::Mesh)), Some(CheckFailure::Mesh));
+        assert_eq!(cause(&[(idle, idle)], None), Some(CheckFailure::Inconclusive));
+        assert_eq!(cause(&[], None), Some(CheckFailure::Inconclusive));
         assert_eq!(
-            cause(&[(busy, busy), ([200, 0, 0], [150, 0, 50])], true),
+            cause(&[(busy, busy), ([200, 0, 0], [150, 0, 50])], None),
             Some(CheckFailure::Errors)
         );
-        assert_eq!(cause(&[(idle, [0, 0, 50])], true), Some(CheckFailure::Errors));
+        assert_eq!(cause(&[(idle, [0, 0, 50])], None), Some(CheckFailure::Errors));
         assert_eq!(
-            cause(&[(busy, busy), ([200, 0, 0], [0, 200, 0])], true),
+            cause(&[(busy, busy), ([200, 0, 0], [0, 200, 0])], None),
             Some(CheckFailure::Errors)
         );
-        assert_eq!(cause(&[(busy, busy), ([200, 0, 0], idle)], true), Some(CheckFailure::Traffic));
+        assert_eq!(cause(&[(busy, busy), ([200, 0, 0], idle)], None), Some(CheckFailure::Traffic));
         assert_eq!(
-            cause(&[(busy, busy), ([5, 0, 0], [0, 4, 0])], true),
+            cause(&[(busy, busy), ([5, 0, 0], [0, 4, 0])], None),
             Some(CheckFailure::Traffic)
         );
-        assert_eq!(cause(&[(busy, busy), ([0, 5, 0], [0, 4, 0])], true), None);
+        assert_eq!(cause(&[(busy, busy), ([0, 5, 0], [0, 4, 0])], None), None);
     }
 }

@@ -84,11 +84,13 @@ impl Feature for Rollouts {
 
     fn problems<'a>(
         &'a self,
-        _app: &'a App,
+        app: &'a App,
         state: &'a State,
         _nodes: &'a [NodeReport],
     ) -> BoxFuture<'a, Problems> {
-        let problem = |(site, rollout): (&Site, _)| problems::of(&site.name, rollout, now_ms());
+        let has_quorum = app.store.status().has_quorum;
+        let problem =
+            |(site, rollout): (&Site, _)| problems::of(&site.name, rollout, now_ms(), has_quorum);
         let faults = rollouts(&state.config).filter_map(problem).collect();
         Box::pin(async { Problems { faults, ..Problems::default() } })
     }

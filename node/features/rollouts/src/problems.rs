@@ -9,7 +9,12 @@ const ROLLED_BACK_MS: u64 = 24 * 60 * MINUTE_MS;
 const UNREADY_MS: u64 = 5 * MINUTE_MS;
 const UNDECIDED_MS: u64 = 30 * MINUTE_MS;
 
-pub(crate) fn of(site: &str, rollout: &Rollout, now_ms: u64) -> Option<Diagnostic> {
+pub(crate) fn of(
+    site: &str,
+    rollout: &Rollout,
+    now_ms: u64,
+    has_quorum: bool,
+) -> Option<Diagnostic> {
     let age_ms = now_ms.saturating_sub(rollout.changed_at_ms);
     let step_ms = u64::from(rollout.settings.step_s) * 1_000;
     let (site, pool) = (site.to_owned(), rollout.settings.pool.clone());
@@ -29,6 +34,9 @@ pub(crate) fn of(site: &str, rollout: &Rollout, now_ms: u64) -> Option<Diagnosti
                 stable_error_count: comparison.stable.error_count,
                 stable_average_ms: comparison.stable.average_us / 1_000,
             }
+        }
+        RolloutState::Running | RolloutState::Paused if !has_quorum => {
+            RolloutProblem::Frozen { site, pool }
         }
         RolloutState::Preparing if age_ms > UNREADY_MS => RolloutProblem::Unready { site, pool },
         RolloutState::Running if age_ms > step_ms + UNDECIDED_MS => {
@@ -50,7 +58,7 @@ mod tests {
         let code = |state, minutes| {
             let mut rollout = Rollout::new(RolloutSettings::new("v2"), "v1").with_state(state);
             rollout.comparison = Some(PoolComparison::default());
-            of("shop", &rollout, minutes * MINUTE_MS).map(|it| it.code).unwrap_or_default()
+            of("shop", &rollout, minutes * MINUTE_MS, true).map(|it| it.code).unwrap_or_default()
         };
         assert_eq!(code(RolloutState::Preparing, 5), "");
         assert_eq!(code(RolloutState::Preparing, 6), "rollout_unready");

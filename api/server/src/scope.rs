@@ -31,6 +31,7 @@ use crate::base::failure::{Answer, Failure};
 
 pub(crate) use errors::without_others;
 pub(crate) use escalation::check_no_escalation;
+pub(crate) use mesh::check_new_identities;
 pub use observed::{limit_diagnostics, owns_frontend, sees};
 pub(crate) use observed::{limit_event, limit_metrics};
 pub use requests::limit_matches;
@@ -277,7 +278,7 @@ fn check_after(
     errors.require(scope.owns(is.labels()), "labels", "outside_scope", || {
         message!("scope.labels_required", "must match your account's scope ({scope})", scope)
     });
-    mesh::check_identity(scope, after, was.is_none(), is, errors);
+    mesh::check_port(scope, after, is, errors);
     discovery::check_services(after, was, is, errors);
     let named = |resource: &AnyResource| resource.to_draft().references();
     // That a site is on a virtual server gives it no other right to it.

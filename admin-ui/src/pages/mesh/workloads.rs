@@ -115,7 +115,13 @@ fn row(page: Page, workload: Memo<WorkloadStatus>) -> AnyView {
 fn reason(workload: &WorkloadStatus) -> String {
     let disconnected = (workload.state.is_running() && workload.node.is_none())
         .then(|| say!("Not connected to the cluster"));
-    let reasons = [disconnected, workload.health_reason.clone(), workload.error.clone()];
+    let not_upgraded =
+        workload.upgrade_error.as_ref().map(|error| say!("Upgrade failed: {error}", error));
+    let count = workload.old_process_count;
+    let old =
+        (count > 0).then(|| say!("Old processes that still have connections: {count}", count));
+    let reasons =
+        [disconnected, workload.health_reason.clone(), workload.error.clone(), not_upgraded, old];
     reasons.into_iter().flatten().collect::<Vec<_>>().join("; ")
 }
 

@@ -42,6 +42,10 @@ diagnoses! {
         SidecarFailed(Critical, "mesh_sidecar_failed") { service: String, workload: String, error: String }
         about Subject::new(Kind::MeshService, service);
         says "workload {workload} of mesh service {service} cannot apply its configuration: {error}";
+        /// A sidecar could not be upgraded. The problem lasts until an upgrade succeeds, or the sidecar restarts.
+        UpgradeFailed(Warning, "mesh_upgrade_failed") { service: String, workload: String, error: String }
+        about Subject::new(Kind::MeshService, service);
+        says "workload {workload} of mesh service {service} still runs its previous sidecar, because the upgrade failed: {error}";
         /// A rotation of the mesh's CA is in progress. `waiting` lists what still depends on the old CA.
         CaRotating(Warning, "mesh_ca_rotating") { mesh: String, waiting: Vec<String> }
         about Subject::new(Kind::Mesh, mesh);
@@ -51,9 +55,14 @@ diagnoses! {
                 false => phrase!("`ballastctl mesh ca status` shows why it waits for {waiting}", waiting = some_of(waiting)),
             };
         /// The certificate of the mesh's CA expires within 30 days, or has expired.
-        CaExpiring(Warning, "mesh_ca_expiring") { mesh: String, left_days: u64 }
+        CaExpiring(Warning, "mesh_ca_expiring") { mesh: String, left_days: u64, has_expired: bool }
         about Subject::new(Kind::Mesh, mesh);
-        says "the CA of mesh {mesh} has {left_days} days of validity left; replace it with `ballastctl mesh ca rotate`";
+        says "the CA of mesh {mesh} {when}; replace it with `ballastctl mesh ca rotate`",
+            when = match (has_expired, left_days) {
+                (true, _) => phrase!("has expired"),
+                (false, 0) => phrase!("expires within a day"),
+                (false, left_days) => phrase!("has {left_days} days of validity left", left_days),
+            };
         /// A node cannot accept sidecars.
         NotListening(Warning, "mesh_not_listening") { mesh: String, node: String, error: String }
         about Subject::new(Kind::Mesh, mesh);

@@ -145,7 +145,14 @@ pub enum MeshChange {
     /// Deletes an enrollment token. Workloads that have enrolled with it are not affected.
     DeleteToken { service: String, id: String },
     /// Adds a workload. If `name` is taken, it gets a suffix, unless the holder has stopped and is renamed instead.
-    Enroll { id: String, service: String, name: String, credential: Credential },
+    Enroll {
+        id: String,
+        service: String,
+        name: String,
+        credential: Credential,
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        drained: bool,
+    },
     /// Updates workloads, by ID. Unknown and revoked ones are skipped.
     Register(BTreeMap<String, Registration>),
     /// Takes a workload out of its pool, or puts it back.
@@ -222,6 +229,7 @@ impl MeshChange {
             |it: &Registration| it.standby || !it.ports.is_empty() || it.ca_generation.is_some();
         let is_new = match self {
             Self::CreateToken { token, .. } => token.ca_fingerprint.is_some(),
+            Self::Enroll { drained, .. } => *drained,
             Self::Register(registrations) => registrations.values().any(is_new),
             Self::Restore(saved) => saved.workloads.values().any(|it| is_new(&it.registration)),
             _ => false,

@@ -149,6 +149,10 @@ pub struct WorkloadStatus {
     pub node: Option<String>,
     /// The version of its sidecar.
     pub version: Option<String>,
+    /// Why the last upgrade of its sidecar has failed. The previous process keeps serving.
+    pub upgrade_error: Option<String>,
+    /// The processes of its sidecar from before an upgrade that still have connections.
+    pub old_process_count: usize,
     /// When its certificate expires, in ms since the Unix epoch.
     pub certificate_expires_at_ms: Option<u64>,
     /// Its requests and connections in flight, as of the last 2 seconds. Absent if it is not connected.

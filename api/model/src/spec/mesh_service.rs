@@ -16,7 +16,7 @@ pub const ANY_SERVICE: &str = "*";
 /// What precedes a site's name when it is a caller.
 pub const SITE_CALLER: &str = "site/";
 /// Longest name of a site that can be a caller. The name must fit into a TLS server name.
-const SITE_CALLER_MAX_CHARS: usize = 120;
+const SITE_CALLER_MAX_CHARS: usize = 100;
 
 /// Whether `caller` is the virtual servers, or one of their sites.
 pub fn is_ingress(caller: &str) -> bool {
@@ -191,7 +191,7 @@ impl MeshServiceSpec {
         callers.chain(self.calls.iter().map(|call| &call.service)).any(|it| it == service)
     }
 
-    /// The sites that the rules name. They call with an identity of their own, and all others as [`INGRESS`].
+    /// The sites that the rules name.
     pub fn named_sites(&self) -> BTreeSet<&str> {
         let callers = self.allow.iter().flat_map(|rule| &rule.from);
         callers.filter_map(|it| it.strip_prefix(SITE_CALLER)).collect()

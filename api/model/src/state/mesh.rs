@@ -40,7 +40,7 @@ impl State {
                 let removed = registry.tokens.remove(id).filter(|it| it.service == *service);
                 removed.ok_or_else(|| not_found(format!("{service}/tokens/{id}")))?;
             }
-            MeshChange::Enroll { id, service, name, credential } => {
+            MeshChange::Enroll { id, service, name, credential, drained } => {
                 let (name, service, credential) =
                     (name.clone(), service.clone(), credential.clone());
                 let registration = Registration::default();
@@ -51,7 +51,7 @@ impl State {
                         service,
                         credential,
                         registration,
-                        drained: false,
+                        drained: *drained,
                         since_ms: at_ms,
                     },
                 )?;

@@ -19,7 +19,8 @@ use ballast_model::backup::{
 use ballast_model::mesh::{MeshChange, MeshRegistry};
 use ballast_model::plan::PlanAction;
 use ballast_model::{
-    CommandBody, FieldErrors, Kind, Message, PlanOptions, Role, Snapshot, message, plan,
+    Command, CommandBody, FieldErrors, Kind, Message, Outcome, PlanOptions, Role, Snapshot,
+    message, plan,
 };
 use ballast_raft_store::Store;
 use futures_util::future::join_all;
@@ -337,14 +338,15 @@ async fn restore(call: &Call) -> Answer {
             .for_each(|it| it.action = PlanAction::Update);
     }
     for change in mesh_changes.into_iter().filter(|_| !call.flag("dry_run").unwrap_or(true)) {
-        call.app
-            .store
-            .propose(ballast_model::Command::new(
-                call.origin(),
-                now_ms(),
-                CommandBody::ChangeMesh { change },
-            ))
-            .await?;
+        let command = Command::new(call.origin(), now_ms(), CommandBody::ChangeMesh { change });
+        if let Outcome::Rejected { rejection } = call.app.store.propose(command).await? {
+            let detail = message!(
+                "restore.mesh_rejected",
+                "the configuration is restored, but not all mesh workloads and revocations ({rejection}); restore the backup again",
+                rejection
+            );
+            return Err(Failure::new(409, "not_able", "Restore incomplete", detail));
+        }
         done.written = true;
     }
     if let Some(role) = role.filter(|_| required.is_none()) {

@@ -7,6 +7,7 @@ use std::any::Any;
 use std::sync::Arc;
 
 use axum::Router;
+use ballast_model::explain::ExplainReport;
 use ballast_model::plan::Warning;
 use ballast_model::status::{NodeReport, NodeStatus};
 use ballast_model::{AnyDraft, Config, Diagnostic, FieldErrors, Kind, State};
@@ -77,6 +78,9 @@ pub trait Feature: Any + Send + Sync {
     fn warnings(&self, _config: &Config, _is_edited: Selector<'_>) -> Vec<Warning> {
         Vec::new()
     }
+
+    /// Adds what happens to a request with this method and target after the data plane has forwarded it.
+    fn explain(&self, _config: &Config, _request: (&str, &str), _report: &mut ExplainReport) {}
 
     /// Fills in its fields of this node's status.
     fn report(&self, _status: &mut NodeStatus) {}

@@ -98,6 +98,7 @@ pub(crate) async fn explain(call: &Call) -> Answer {
         return Err(Problem::invalid(errors.into_vec()).into());
     }
     let (config, name) = (&known.state.config, request.virtual_server.clone());
+    let (method, target) = (request.method.clone(), request.path.clone());
     let report = if delegate::is_witness(&call.app, config) {
         let nodes = reports(&call.app, config).await;
         let addresses = server.map(|server| &server.spec.addresses[..]).unwrap_or_default();
@@ -118,6 +119,9 @@ pub(crate) async fn explain(call: &Call) -> Answer {
             Err(Failure::invalid(errors))
         }
         Ok(mut report) => {
+            for feature in call.app.features.iter() {
+                feature.explain(&whole.state.config, (&method, &target), &mut report);
+            }
             scope::limit_explanation(
                 call.scope(),
                 &call.app.snapshot().state.config,

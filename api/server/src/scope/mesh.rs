@@ -2,10 +2,14 @@
 
 use ballast_model::mesh::MeshChange;
 use ballast_model::spec::mesh_service::SITE_CALLER;
-use ballast_model::{AnyResource, Config, FieldErrors, Kind, Message, Scope, message};
+use ballast_model::{
+    AnyResource, Config, Edit, FieldErrors, Kind, Message, ResourceRef, Scope, message,
+};
+use ballast_raft_store::History;
 
 use super::{cluster_wide, refused};
 use crate::base::failure::{Answer, Failure};
+use crate::context::call::Call;
 
 /// Tokens and workloads belong to the owners of their service.
 pub(super) fn check_change(scope: &Scope, config: &Config, change: &MeshChange) -> Answer<()> {
@@ -21,43 +25,73 @@ pub(super) fn check_change(scope: &Scope, config: &Config, change: &MeshChange) 
     }
 }
 
-/// The name of a service or a site is its identity, so taking a name that another team already trusts would grant access.
-pub(super) fn check_identity(
+/// A port decides who may call a part of its service's application.
+pub(super) fn check_port(
     scope: &Scope,
     config: &Config,
-    is_new: bool,
     resource: &AnyResource,
     errors: &mut FieldErrors,
 ) {
     let mut foreign = config.mesh_services.iter().filter(|it| !scope.owns(&it.labels));
-    let name = resource.name();
-    match resource.kind() {
-        Kind::MeshService => {
-            // A port decides who may call a part of that service's application.
-            if foreign.any(|it| config.is_port_of(name, &it.name)) {
-                errors.at("/spec/port_of", "outside_scope", || {
-                    message!("scope.mesh_foreign_port", "must name a service of your own")
-                });
-            }
-            errors.require(!is_new || !is_trusted(scope, config, name), "name", "outside_scope", || {
-                message!(
-                    "scope.mesh_name_trusted",
-                    "is already allowed or called by a service outside your scope; ask an unscoped account to create this service"
-                )
-            });
-        }
-        Kind::Site if is_new => {
-            errors.require(!is_trusted(scope, config, &format!("{SITE_CALLER}{name}")), "name", "outside_scope", || {
-                message!(
-                    "scope.mesh_site_trusted",
-                    "is already allowed by a mesh service outside your scope; ask an unscoped account to create this site"
-                )
-            });
-        }
-        _ => {}
+    if resource.kind() == Kind::MeshService
+        && foreign.any(|it| config.is_port_of(resource.name(), &it.name))
+    {
+        errors.at("/spec/port_of", "outside_scope", || {
+            message!("scope.mesh_foreign_port", "must name a service of your own")
+        });
     }
 }
 
-fn is_trusted(scope: &Scope, config: &Config, caller: &str) -> bool {
-    config.mesh_services.iter().any(|it| !scope.owns(&it.labels) && it.spec.mentions(caller))
+/// The name of a service or a site is its identity, so taking a name that another team already trusts would grant access.
+/// The team that last had the name may have it again.
+pub(crate) async fn check_new_identities(
+    call: &Call,
+    [before, after]: [&Config; 2],
+    edits: &[Edit],
+) -> Answer<()> {
+    let (scope, mut errors) = (call.scope(), FieldErrors::default());
+    if scope.is_unlimited() {
+        return Ok(());
+    }
+    for edit in edits {
+        let exists = |config: &Config| config.resource(edit.kind, &edit.name).is_some();
+        if exists(before) || !exists(after) {
+            continue;
+        }
+        let (caller, message) = match edit.kind {
+            Kind::MeshService => (
+                edit.name.clone(),
+                message!(
+                    "scope.mesh_name_trusted",
+                    "is already allowed or called by a service outside your scope; ask an unscoped account to create this service"
+                ),
+            ),
+            Kind::Site => (
+                format!("{SITE_CALLER}{}", edit.name),
+                message!(
+                    "scope.mesh_site_trusted",
+                    "is already allowed by a mesh service outside your scope; ask an unscoped account to create this site"
+                ),
+            ),
+            _ => continue,
+        };
+        let is_trusted = after
+            .mesh_services
+            .iter()
+            .any(|it| !scope.owns(&it.labels) && it.spec.mentions(&caller));
+        if is_trusted && !was_own(scope, &*call.app.store.history().await, edit.resource()) {
+            errors.of(edit.resource(), |errors| errors.push("name", "outside_scope", message));
+        }
+    }
+    if errors.is_empty() { Ok(()) } else { Err(Failure::invalid(errors)) }
+}
+
+/// Whether the resource was in the scope when it was deleted.
+fn was_own(scope: &Scope, history: &History, resource: ResourceRef) -> bool {
+    let deletion =
+        history.records().rev().find(|it| it.changed.iter().any(|it| it.resource == resource));
+    let last = deletion.zip(history.versions_of(resource).next());
+    last.is_some_and(|(deletion, (index, draft))| {
+        index + 1 == deletion.index && scope.owns(draft.labels())
+    })
 }

@@ -91,11 +91,18 @@ pub(super) fn limit_cut_off(
 
 fn limit_cause(cause: &mut Diagnostic, sees: &impl Fn(Kind, &str) -> bool) {
     if !cause.resource.as_ref().is_some_and(|subject| sees_subject(subject, sees)) {
+        let message = match cause.code == "mesh_calls_denied" {
+            true => message!(
+                "scope.hidden_denial",
+                "a mesh service outside your scope denies the calls; `ballastctl mesh denied` names it"
+            ),
+            false => message!(
+                "scope.hidden_outage",
+                "a pool or JWT provider outside your scope is unavailable"
+            ),
+        };
         *cause = Diagnostic { code: "outside_scope".to_owned(), ..Diagnostic::text_only("") };
-        cause.set_message(message!(
-            "scope.hidden_outage",
-            "a pool or JWT provider outside your scope is unavailable"
-        ));
+        cause.set_message(message);
     }
 }
 

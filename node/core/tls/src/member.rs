@@ -4,7 +4,6 @@
 //! client certificate: each [`MemberTls`] has its own, and each user of it its own table of sessions.
 
 use std::any::Any;
-use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::{Arc, LazyLock};
 
@@ -113,9 +112,12 @@ pub struct MemberTls {
     template: ClientConfig,
     server_name: Option<ServerName<'static>>,
     follows_host: bool,
-    /// For a mesh service: the sites that call with an identity of their own, each with the server name that says so.
-    mesh_sites: Option<BTreeMap<String, DnsName<'static>>>,
+    is_mesh: bool,
+    site_name: Option<SiteName>,
 }
+
+/// Returns the server name that tells a sidecar which site is calling, given the site and the pool's own server name.
+pub type SiteName = fn(&str, Option<&str>) -> Option<DnsName<'static>>;
 
 impl MemberTls {
     /// Makes `settings` ready. Reads files where the system's authorities are wanted.
@@ -148,7 +150,8 @@ impl MemberTls {
             template,
             server_name,
             follows_host: settings.server_name_from_host,
-            mesh_sites: None,
+            is_mesh: false,
+            site_name: None,
         })
     }
 
@@ -156,20 +159,21 @@ impl MemberTls {
     pub fn for_mesh(
         mut template: ClientConfig,
         name: Option<DnsName<'static>>,
-        sites: BTreeMap<String, DnsName<'static>>,
+        site_name: Option<SiteName>,
     ) -> Self {
         template.resumption = Resumption::disabled();
         Self {
             template,
             server_name: name.map(ServerName::DnsName),
             follows_host: false,
-            mesh_sites: Some(sites),
+            is_mesh: true,
+            site_name,
         }
     }
 
     /// Whether the members are sidecars.
     pub fn is_mesh(&self) -> bool {
-        self.mesh_sites.is_some()
+        self.is_mesh
     }
 
     /// For one user, such as a worker, and one member: it has a table of sessions of its own, so
@@ -191,18 +195,19 @@ impl MemberTls {
             template: self.template.clone(),
             server_name: Some(name.to_owned()),
             follows_host: self.follows_host,
-            mesh_sites: self.mesh_sites.clone(),
+            is_mesh: self.is_mesh,
+            site_name: self.site_name,
         })
     }
 
     /// Whether the server name depends on the request: on its host, or on its site.
     pub fn has_several_names(&self) -> bool {
-        self.follows_host || self.mesh_sites.as_ref().is_some_and(|it| !it.is_empty())
+        self.follows_host || self.site_name.is_some()
     }
 
-    /// The server name for a site that has an identity of its own in the mesh.
+    /// The server name for the calls of a site to a mesh service.
     pub fn name_for_site(&self, site: &str) -> Option<DnsName<'static>> {
-        self.mesh_sites.as_ref()?.get(site).cloned()
+        self.site_name?(site, self.server_name.as_ref().map(ServerName::to_str).as_deref())
     }
 
     /// The server name for a client that asked for `authority`, a host with an optional port. None if

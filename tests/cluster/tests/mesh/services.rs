@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use ballast_model::mesh::{MeshTokenRequest, WorkloadState};
 use ballast_model::status::ClusterStatus;
-use ballast_test_support::{Origin, Sidecar, wait_for};
+use ballast_test_support::{Load, LoadOptions, Origin, Sidecar, wait_for};
 use serde_json::json;
 
 use super::{LIMIT, Shop, connect_to_db, curl, status_of, wait_for_status};
@@ -118,19 +118,38 @@ async fn a_rule_can_allow_one_site_and_no_other_can_pass_for_it() -> Result<()> 
     // The two sites must not share idle connections.
     for _ in 0..5 {
         ensure!(curl(&url("/headers"), &store).await?.contains("spiffe://shop.test/site/store"));
-        ensure!(curl(&url("/headers"), &blog).await?.contains("spiffe://shop.test/ingress"));
+        ensure!(curl(&url("/headers"), &blog).await?.contains("spiffe://shop.test/site/blog"));
         ensure!(status_of(&url("/"), &blog).await? == "403");
     }
     wait_for("the site's traffic in the status", LIMIT, async || {
         let status = shop.cluster.client().mesh_status().await.unwrap_or_default();
         status.edges.iter().any(|it| it.from == "site/store" && it.calls_per_s > 0.0)
+            && status.denied.iter().any(|it| it.from == "site/blog")
     })
     .await?;
+    for (site, path, is_denied) in
+        [("blog", "/", true), ("blog", "/headers", false), ("store", "/", false)]
+    {
+        let text = shop.cluster.ctl().run(["explain", &format!("site:{site}"), path]).await?;
+        ensure!(text.contains("the sidecar denies") == is_denied, "{text}");
+    }
+    ensure!(shop.cluster.ctl().run(["get", "pool", "orders"]).await?.contains("orders-2"));
 
-    let service = json!({ "pools": ["orders"], "allow": [{ "from": ["site/store"] }] });
-    shop.cluster
-        .apply(&json!({ "mesh_services": [{ "name": "orders", "spec": service }] }))
-        .await?;
+    // Both versions of the rules allow the site's requests.
+    let options = LoadOptions {
+        rate: Some(100.0),
+        host_name: Some("store.test".into()),
+        ..LoadOptions::new(url("/"))
+    };
+    let mut load = Load::start(shop.cluster.operator(), &options).await?;
+    for caller in ["ingress", "site/store"].repeat(5) {
+        let service = json!({ "pools": ["orders"], "allow": [{ "from": [caller] }] });
+        shop.cluster
+            .apply(&json!({ "mesh_services": [{ "name": "orders", "spec": service }] }))
+            .await?;
+        load.wait_for_requests(30).await?;
+    }
+    super::lifecycle::ensure_no_loss(load).await?;
     let problems = shop.cluster.status().await?.problems.join("\n");
     ensure!(problems.contains("calls from site/blog") && !problems.contains("store"), "{problems}");
     Ok(())

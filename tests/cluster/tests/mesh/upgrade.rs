@@ -5,6 +5,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use ballast_model::mesh::WorkloadState;
+use ballast_model::status::ClusterStatus;
 use ballast_test_support::postgres::Postgres;
 use ballast_test_support::{Cluster, Lab, Sidecar, process, programs, wait_for};
 use rustix::process::Signal;
@@ -159,9 +160,17 @@ async fn a_failed_upgrade_changes_nothing_and_old_processes_never_serve_alone() 
     ensure!(db.sidecar.upgrade(LIMIT).await.is_err());
     let log = db.sidecar.log();
     ensure!(log.contains("the state directory has no valid certificate"), "{log}");
+    let is_reported =
+        |it: &ClusterStatus| it.diagnostics.iter().any(|it| it.code == "mesh_upgrade_failed");
+    db.cluster.wait_for_status("the failed upgrade", LIMIT, is_reported).await?;
     std::fs::rename(&moved, &identity)?;
     let mut pooled = Session::open(db.address).await?;
     db.sidecar.upgrade(LIMIT).await?;
+    wait_for("the old process in the status", LIMIT, async || {
+        let status = db.cluster.client().mesh_status().await.unwrap_or_default();
+        status.workloads.iter().any(|it| it.old_process_count == 1 && it.upgrade_error.is_none())
+    })
+    .await?;
     queries.finish(20).await?;
     pooled.query().await?;
 

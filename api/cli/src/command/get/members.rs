@@ -86,6 +86,12 @@ fn members(spec: &PoolSpec, observed: &Observed) -> Table {
         resolved(dns, observed, &mut table);
     }
     discovered(spec, observed, &mut table);
+    // The workloads of a mesh service.
+    if table.len() == 0 {
+        for node in &observed.nodes {
+            node.members.iter().for_each(|seen| table.row(undeclared(&node.node, seen)));
+        }
+    }
     table
 }
 

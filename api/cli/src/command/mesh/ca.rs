@@ -35,7 +35,7 @@ pub(crate) enum Ca {
         #[arg(long)]
         force: bool,
     },
-    /// Delete the new CA, if it has not issued workload certificates yet
+    /// Delete the new CA and the enrollment tokens created since, if it has not issued workload certificates yet
     Cancel,
 }
 
@@ -57,7 +57,15 @@ impl Ca {
                     !has_switched_within(&client, wait_timeout_s).await? && wait_timeout_s > 0;
             }
             Self::Finish { force } => client.finish_mesh_ca_rotation(force).await?,
-            Self::Cancel => client.cancel_mesh_ca_rotation().await?,
+            Self::Cancel => {
+                let was_rotating = client.mesh_status().await?.ca_rotation.is_some();
+                client.cancel_mesh_ca_rotation().await?;
+                if was_rotating {
+                    note(
+                        "note: enrollment tokens that were created during the rotation are deleted too",
+                    );
+                }
+            }
         }
         let status = client.mesh_status().await?;
         match context.output.is_json() {
@@ -106,7 +114,9 @@ fn step(rotation: &MeshCaRotation) -> &'static str {
     match rotation.step {
         MeshCaStep::Distributing => "step 1 of 3, distributing the new CA",
         MeshCaStep::Reissuing => "step 2 of 3, issuing new certificates",
-        MeshCaStep::Switched => "step 3 of 3, everything that is running uses the new CA",
+        MeshCaStep::Switched => {
+            "ready to finish, because everything that is running uses the new CA"
+        }
     }
 }
 

@@ -4,6 +4,7 @@ use ballast_model::mesh::{
     DeniedCall, MeshEdge, MeshExplanation, MeshStatus, MeshToken, WorkloadState, WorkloadStatus,
 };
 use ballast_model::spec::mesh_service::is_ingress;
+use ballast_model::words::counted;
 use ballast_model::{MeshAllowRule, MeshServiceSpec, MeshSpec};
 
 use crate::output::{Field, Table, Tone};
@@ -100,6 +101,7 @@ pub(super) fn workloads(workloads: &[WorkloadStatus]) -> Table {
         "ADDRESS",
         "STATE",
         "NODE",
+        "VERSION",
         "CERTIFICATE EXPIRES",
         "DETAIL",
     ]);
@@ -125,8 +127,16 @@ pub(super) fn workloads(workloads: &[WorkloadStatus]) -> Table {
                 None if workload.state.is_running() => Field::toned("disconnected", Tone::Between),
                 node => or_dash(node.clone()),
             },
+            or_dash(workload.version.as_ref().map(|version| match workload.old_process_count {
+                0 => version.clone(),
+                count => format!("{version} + {}", counted(count, "old process", "old processes")),
+            })),
             or_dash(workload.certificate_expires_at_ms.map(utc)),
-            or_dash(workload.error.clone().or_else(|| workload.health_reason.clone())),
+            or_dash(
+                (workload.error.clone().or_else(|| workload.health_reason.clone())).or_else(|| {
+                    Some(format!("upgrade failed: {}", workload.upgrade_error.as_ref()?))
+                }),
+            ),
         ]);
     }
     table

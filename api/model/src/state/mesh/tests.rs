@@ -65,7 +65,13 @@ fn enroll(
 ) -> Result<(), Rejection> {
     let (id, credential) = (id.to_owned(), credential.clone());
     state.change_mesh(
-        &MeshChange::Enroll { name: id.clone(), id, service: "orders".to_owned(), credential },
+        &MeshChange::Enroll {
+            name: id.clone(),
+            id,
+            service: "orders".to_owned(),
+            credential,
+            drained: false,
+        },
         at_ms,
     )
 }
@@ -168,7 +174,9 @@ fn a_new_workload_takes_the_name_of_a_stopped_one_but_not_of_a_running_one() {
         enroll(&mut state, "a", &credential, 1).unwrap();
         register(&mut state, "a", 1, first_state, "orders");
         let [id, service, name] = ["b", "orders", "a"].map(str::to_owned);
-        state.change_mesh(&MeshChange::Enroll { id, service, name, credential }, 1).unwrap();
+        state
+            .change_mesh(&MeshChange::Enroll { id, service, name, credential, drained: false }, 1)
+            .unwrap();
         assert_eq!(Vec::from_iter(state.mesh.workloads.values().map(|it| it.name.as_str())), names);
     }
 }

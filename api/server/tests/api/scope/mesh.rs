@@ -78,6 +78,14 @@ async fn a_team_cannot_take_a_trusted_site_name_or_a_port_of_another_team() {
         assert!(refused.expect(422).text.contains(text), "{}", refused.text);
     }
     node.put(&web, "/api/v1/sites/shop", owned("web", &site)).await.expect(201);
+
+    let service = json!({ "pools": ["db"], "allow": [{ "from": ["site/shop"] }] });
+    node.put(&admin, &format!("{SERVICES}/db"), owned("db", &service)).await.expect(200);
+    node.delete(&web, "/api/v1/sites/shop").await.expect(204);
+    node.put(&web, "/api/v1/sites/shop", owned("web", &site)).await.expect(201);
+    node.put(&admin, "/api/v1/sites/shop", owned("db", &site)).await.expect(200);
+    node.delete(&admin, "/api/v1/sites/shop").await.expect(204);
+    node.put(&web, "/api/v1/sites/shop", owned("web", &site)).await.expect(422);
 }
 
 #[tokio::test]

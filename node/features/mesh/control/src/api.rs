@@ -1,6 +1,7 @@
 //! The API of the service mesh: its status, enrollment tokens, workloads, and explanations of calls.
 
 pub(crate) mod ca;
+pub(crate) mod explain;
 mod problems;
 mod status;
 mod workloads;
@@ -20,10 +21,9 @@ use ballast_model::mesh::{
     EnrollmentToken, MeshChange, MeshExplainRequest, MeshExplanation, MeshToken, MeshTokenRequest,
     Workload, WorkloadState, spiffe_id,
 };
-use ballast_model::spec::mesh_service::is_ingress;
 use ballast_model::{
-    CommandBody, Config, FieldErrors, INGRESS, Kind, MeshAuthorization, MeshProtocol,
-    MeshServiceSpec, Message, Resource, Role, Snapshot, message,
+    CommandBody, Config, FieldErrors, Kind, MeshAuthorization, MeshProtocol, MeshServiceSpec,
+    Message, Resource, Role, Snapshot, message,
 };
 
 pub(crate) use problems::problems;
@@ -242,7 +242,6 @@ fn explain(call: &Call) -> Answer {
         let note = if workload.registration.standby { " (standby)" } else { "" };
         workloads.extend(own.map(|it| format!("{}/{}{note}", it.pool, workload.name)));
     }
-    let is_unnamed_site = is_ingress(&from) && !spec.mentions(&from);
     workloads.sort();
     let trust_domain =
         call.app.snapshot().state.config.mesh().map(|it| it.spec.trust_domain.clone());
@@ -253,10 +252,7 @@ fn explain(call: &Call) -> Answer {
         ambiguous_path: request.is_some_and(|(_, target)| {
             ballast_policy::normalize::is_ambiguous(rules::path_of(target))
         }),
-        spiffe_id: spiffe_id(
-            &trust_domain.unwrap_or_default(),
-            if is_unnamed_site { INGRESS } else { &from },
-        ),
+        spiffe_id: spiffe_id(&trust_domain.unwrap_or_default(), &from),
         local_port: calls.filter(|it| it.service == *name).map(|it| it.port).next(),
         workloads,
     };

@@ -18,6 +18,7 @@ use ballast_api::{Feature, TaskGroup};
 use ballast_clock::now_s;
 use ballast_mesh::{Authorities, Authority, protocol};
 use ballast_model::api::Page;
+use ballast_model::explain::ExplainReport;
 use ballast_model::mesh::{
     MeshCaRequest, MeshExplainRequest, MeshExplanation, MeshStatus, MeshToken, MeshTokenRequest,
 };
@@ -103,6 +104,10 @@ impl Feature for ServiceMesh {
 
     fn check_change(&self, before: &State, after: &Config) -> Answer<()> {
         api::check_deletions(before, after)
+    }
+
+    fn explain(&self, config: &Config, request: (&str, &str), report: &mut ExplainReport) {
+        api::explain::apply(config, request, report);
     }
 
     fn problems<'a>(

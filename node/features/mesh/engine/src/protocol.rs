@@ -84,6 +84,10 @@ pub struct SidecarStatus {
     pub pinned_ca: Option<String>,
     /// Its version.
     pub version: String,
+    /// Why its last upgrade has failed.
+    pub upgrade_error: Option<String>,
+    /// Its processes from before an upgrade that still have connections.
+    pub old_process_count: usize,
     /// Why its application is unhealthy, or how its calls fail.
     pub health_reason: Option<String>,
     /// The workloads that it has ejected, each as its pool and name.

@@ -11,18 +11,20 @@ const SITE_SUFFIX: &str = ".site";
 /// The bytes of a name that fit into one DNS label.
 const LABEL_BYTES: usize = 31;
 
-/// The name with which a caller tells a sidecar that a connection is this site's, and is meant for the further port of
-/// this service. None if it is neither. Resource names are not valid DNS names, so they are encoded.
-pub fn of_call(site: Option<&str>, port: Option<&str>) -> Option<DnsName<'static>> {
-    let site = site.map(|site| {
-        let labels: Vec<_> = site.as_bytes().chunks(LABEL_BYTES).map(hex::encode).collect();
-        labels.join(".") + SITE_SUFFIX
-    });
-    let parts: Vec<_> = port.map(port_label).into_iter().chain(site).collect();
-    DnsName::try_from(parts.join(".")).ok()
+/// The name with which a caller asks for the further port of this service.
+pub fn of_port(service: &str) -> Option<DnsName<'static>> {
+    DnsName::try_from(port_label(service)).ok()
 }
 
-/// The label that stands for a further port. It is a hash, so that it fits beside the longest name of a site.
+/// The name with which a node tells a sidecar that a connection is this site's. `port` is from [`of_port`]. Resource names
+/// are not valid DNS names, so they are encoded. None if the name does not fit.
+pub fn of_site(site: &str, port: Option<&str>) -> Option<DnsName<'static>> {
+    let labels = site.as_bytes().chunks(LABEL_BYTES).map(hex::encode);
+    let labels: Vec<_> = port.map(str::to_owned).into_iter().chain(labels).collect();
+    DnsName::try_from(labels.join(".") + SITE_SUFFIX).ok()
+}
+
+/// The label that stands for a further port. It is a hash, so that it leaves room for the name of a site.
 pub(crate) fn port_label(service: &str) -> String {
     format!("{PORT_PREFIX}{:.8}", hex::encode(digest(&SHA256, service.as_bytes()).as_ref()))
 }
@@ -32,7 +34,7 @@ pub(crate) fn port(server_name: &str) -> Option<&str> {
     server_name.split('.').next().filter(|it| it.starts_with(PORT_PREFIX))
 }
 
-/// The site that [`of_call`] has encoded.
+/// The site that [`of_site`] has encoded.
 pub(crate) fn site(server_name: &str) -> Option<String> {
     let rest = server_name.strip_prefix(port(server_name).unwrap_or_default())?;
     let digits = rest.strip_suffix(SITE_SUFFIX)?.replace('.', "");

@@ -38,7 +38,7 @@ fn handshake_for(
 ) -> Result<Connection, Error> {
     let address = std::net::IpAddr::from([10, 0, 0, 1]).into();
     let name =
-        server_name::of_call(None, port).map_or(address, rustls::pki_types::ServerName::DnsName);
+        port.and_then(server_name::of_port).map_or(address, rustls::pki_types::ServerName::DnsName);
     let mut sides: [Connection; 2] = [
         ClientConnection::new(Arc::new(client), name)?.into(),
         ServerConnection::new(Arc::new(server))?.into(),
@@ -109,7 +109,7 @@ fn the_gate_denies_by_default_reports_denials_and_cuts_callers_that_lose_access(
         handshake(workload(&ca, "web", now_s()).client_config("orders"), gate.server_config())
             .unwrap();
     // Only a node can speak for a site.
-    let site = server_name::of_call(Some("store"), None).unwrap();
+    let site = server_name::of_site("store", None).unwrap();
     let caller = gate.caller(connection.peer_certificates(), Some(site.as_ref())).unwrap();
     assert_eq!(caller.spiffe_id(), "spiffe://shop.test/service/web");
     for number in 0..100 {
@@ -187,8 +187,10 @@ fn reports_count_only_for_known_services_and_leave_the_window() {
 
 #[test]
 fn a_site_name_survives_the_server_name() {
-    for (name, port) in [("Shop_v2.example-1", Some("feed")), (&"x".repeat(120), None)] {
-        let encoded = server_name::of_call(Some(name), port).unwrap();
+    for (name, port) in
+        [("Shop_v2.example-1", None), (&"x".repeat(100), server_name::of_port("feed"))]
+    {
+        let encoded = server_name::of_site(name, port.as_ref().map(AsRef::as_ref)).unwrap();
         assert_eq!(server_name::site(encoded.as_ref()).as_deref(), Some(name));
     }
     assert_eq!(server_name::site("zz.site"), None);

@@ -23,7 +23,7 @@ pub(crate) mod shutdown;
 mod state_dir;
 mod upgrade;
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::fs::File;
 use std::net::TcpListener;
 use std::sync::{Arc, Mutex};
@@ -60,6 +60,8 @@ struct Sidecar {
     /// Whether the cluster last said that no other workload of the pool takes calls.
     is_last: Cell<bool>,
     old_processes: Vec<OldProcess>,
+    /// Why the last upgrade has failed.
+    upgrade_error: RefCell<Option<String>>,
 }
 
 impl Sidecar {
@@ -111,6 +113,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<()> {
         phase: watch::Sender::new(Phase::Serving),
         is_last: Cell::new(false),
         old_processes: Vec::new(),
+        upgrade_error: RefCell::default(),
     };
     let proxy = Proxy::start(&sidecar, inherited.is_some())?;
     match inherited {
@@ -159,7 +162,11 @@ async fn follow(sidecar: &Sidecar, proxy: &Proxy) {
             let latest = received.borrow_and_update().clone();
             proxy.apply(sidecar, &latest, phase).await;
         }
-        let status = proxy.update_status(sidecar, phase);
+        let status = SidecarStatus {
+            upgrade_error: sidecar.upgrade_error.borrow().clone(),
+            old_process_count: sidecar.old_processes.iter().filter_map(OldProcess::channel).count(),
+            ..proxy.update_status(sidecar, phase)
+        };
         if *sidecar.status.borrow() != status {
             log_change(&sidecar.status.send_replace(status.clone()), &status);
         }

@@ -87,6 +87,7 @@ pub(super) async fn run(
     let result = start_successor(sidecar, proxy, exclusive).await;
     if let Err(error) = &result {
         tracing::error!("upgrade failed; the current process keeps serving: {error:#}");
+        sidecar.upgrade_error.replace(Some(format!("{error:#}")));
         manager::ready(FAILED_STATUS);
     }
     result.ok()
@@ -131,7 +132,9 @@ async fn start_successor(
         channel.receive::<ToOld>().await
     };
     let result = match timeout(UPGRADE_TIMEOUT, handing_over).await {
-        Ok(result) => result.context("the new process has failed; its error is logged above"),
+        Ok(result) => {
+            result.context("the new process has failed; its error is in the sidecar's log")
+        }
         Err(elapsed) => Err(elapsed).context("the new process did not start serving in time"),
     };
     if let Err(error) = result {

@@ -25,9 +25,8 @@ pub(super) struct MemberTlsStore {
     meshed: BTreeMap<String, (Identities, Arc<Security>)>,
 }
 
-/// The service that a pool's workloads must be, the sites that call with an identity of their own, and the service
-/// of a further port.
-type Identities = (String, Vec<String>, Option<String>);
+/// The service that a pool's workloads must be, whether there are sites, and the service of a further port.
+type Identities = (String, bool, Option<String>);
 
 #[derive(Debug)]
 struct Made {
@@ -77,21 +76,17 @@ impl MemberTlsStore {
         let mut previous = std::mem::take(&mut self.meshed);
         for service in config.mesh_services.iter() {
             let name = service.spec.port_of.as_ref().unwrap_or(&service.name);
-            let sites = service.spec.named_sites().into_iter().map(str::to_owned);
             let port = service.spec.port_of.as_ref().map(|_| service.name.as_str());
-            let identities: Identities = (name.clone(), sites.collect(), port.map(str::to_owned));
+            let identities: Identities =
+                (name.clone(), !config.sites.is_empty(), port.map(str::to_owned));
             for pool in &service.spec.pools {
                 let kept = previous.remove(pool).filter(|it| it.0 == identities);
                 let (is_new, was_compiled) = (kept.is_none(), just_compiled.contains(pool));
                 let security = kept.map(|it| it.1).unwrap_or_else(|| {
-                    let sites = identities
-                        .1
-                        .iter()
-                        .filter_map(|it| Some((it.clone(), server_name::of_call(Some(it), port)?)));
                     let tls = MemberTls::for_mesh(
                         self.credentials.client_config(name),
-                        server_name::of_call(None, port),
-                        sites.collect(),
+                        port.and_then(server_name::of_port),
+                        identities.1.then_some(server_name::of_site),
                     );
                     Arc::new(Security::Tls(Arc::new(tls)))
                 });

@@ -38,9 +38,10 @@ pub(crate) async fn problems(app: &App, state: &State, nodes: &[NodeReport]) -> 
     });
     let of_cas =
         super::authorities(app, &state.config).ok().flatten().into_iter().flat_map(|authorities| {
-            let left_days =
-                authorities.newest().expires_s().saturating_sub(now_ms() / 1_000) / 86_400;
-            let expiring = MeshProblem::CaExpiring { mesh: mesh.name.clone(), left_days };
+            let left_s = authorities.newest().expires_s().saturating_sub(now_ms() / 1_000);
+            let (left_days, has_expired) = (left_s / 86_400, left_s == 0);
+            let expiring =
+                MeshProblem::CaExpiring { mesh: mesh.name.clone(), left_days, has_expired };
             let rotating = super::ca::rotation(state, &reports, &authorities).map(|it| {
                 MeshProblem::CaRotating {
                     mesh: mesh.name.clone(),
@@ -206,5 +207,12 @@ fn of_workloads(status: &MeshStatus, replicas: &BTreeSet<(&String, &String)>) ->
         workloads.truncate(LISTED_MAX_COUNT);
         MeshProblem::SidecarsDisconnected { service: service.clone(), workloads }
     });
-    disconnected.chain(unhealthy).collect()
+    let not_upgraded = status.workloads.iter().filter_map(|it| {
+        Some(MeshProblem::UpgradeFailed {
+            service: it.service.clone(),
+            workload: it.name.clone(),
+            error: it.upgrade_error.clone()?,
+        })
+    });
+    disconnected.chain(unhealthy).chain(not_upgraded).collect()
 }

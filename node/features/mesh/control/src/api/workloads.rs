@@ -68,6 +68,8 @@ pub(super) fn statuses(state: &State, reports: &Reports<'_>) -> Vec<WorkloadStat
                 ports: registration.ports.keys().cloned().collect(),
                 node: sidecar.map(|(node, ..)| (*node).clone()),
                 version: own.map(|it| it.version.clone()),
+                upgrade_error: own.and_then(|it| it.upgrade_error.clone()),
+                old_process_count: own.map_or(0, |it| it.old_process_count),
                 certificate_expires_at_ms: (expires_s > 0).then(|| expires_s.saturating_mul(1_000)),
                 in_flight_count: own.and_then(|it| it.in_flight_count),
                 health_reason: fault

@@ -72,7 +72,7 @@ async fn enroll(
         return Err(invalid(format!("the workload's name {}", error.message)));
     }
     // A former primary must not get calls again just because it needed a new token.
-    let was_drained = matches!(credential, Credential::Token(_))
+    let drained = matches!(credential, Credential::Token(_))
         && snapshot.state.mesh.find(&service, &name).is_some_and(|it| it.1.drained);
     let id = WorkloadId::random();
     let lifetime_s = config.mesh().map_or(0, |mesh| mesh.spec.certificate_lifetime_s.into());
@@ -86,6 +86,7 @@ async fn enroll(
         service: service.clone(),
         name: name.clone(),
         credential: credential.clone(),
+        drained,
     };
     match (super::propose(&server.store, change).await.map_err(unavailable)?, &credential) {
         (Outcome::Rejected { rejection: Rejection::AlreadyUsed }, Credential::Token(_)) => {
@@ -97,21 +98,9 @@ async fn enroll(
         (Outcome::Rejected { rejection }, _) => Err(invalid(rejection)),
         (Outcome::Applied { .. } | Outcome::Replayed { .. }, _) => {
             tracing::info!(target: "audit", service, workload = name, ?credential, source = %peer.ip(), "workload enrolled");
-            if was_drained {
-                drain(server, &id.to_string()).await?;
-            }
             Ok(chain_pem)
         }
     }
-}
-
-async fn drain(server: &Server, id: &str) -> Result<(), Refused> {
-    server.store.read_barrier().await.map_err(unavailable)?;
-    let workload = server.store.snapshot().state.mesh.workloads.get(id).cloned();
-    let workload = workload.ok_or_else(|| unavailable("the workload is not in the registry"))?;
-    let (service, workload) = (workload.service.clone(), workload.name.clone());
-    let change = MeshChange::SetDrained { service, workload, drained: true };
-    super::propose(&server.store, change).await.map(drop).map_err(unavailable)
 }
 
 fn by_token(state: &State, token: &Token, request: &Enrollment) -> Result<Applicant, Refused> {

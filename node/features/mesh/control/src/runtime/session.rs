@@ -286,6 +286,8 @@ fn bounded(status: SidecarStatus) -> SidecarStatus {
         ca_generation: status.ca_generation,
         pinned_ca: status.pinned_ca.map(text),
         version: text(status.version),
+        upgrade_error: status.upgrade_error.map(text),
+        old_process_count: status.old_process_count,
         health_reason: status.health_reason.map(text),
         ejected: status
             .ejected

@@ -149,7 +149,7 @@ async fn no_request_is_lost_when_consul_restarts_or_all_its_instances_are_replac
 #[ignore = "needs Consul and root; run `cargo xtask discovery`"]
 async fn a_node_that_cannot_reach_consul_takes_its_members_from_the_other_node() -> Result<()> {
     let lab = Lab::namespaces()?;
-    let (pair, consul, mut origins) = with_consul(&lab).await?;
+    let (mut pair, mut consul, mut origins) = with_consul(&lab).await?;
     let load = pair.load().await?;
     let cut_off = pair.cluster.nodes[0].host();
     cut_off.ip_command(&format!("route add unreachable {}", lab.address(40))).await?;
@@ -163,7 +163,19 @@ async fn a_node_that_cannot_reach_consul_takes_its_members_from_the_other_node()
     }
     cut_off.ip_command(&format!("route del unreachable {}", lab.address(40))).await?;
     pair.expect_problem("discovery_failing", None).await?;
-    expect_no_loss(load).await
+    expect_no_loss(load).await?;
+
+    // A node that was down during a change returns while no node can read Consul.
+    pair.cluster.nodes[0].sigkill()?;
+    deregister(&consul, "c").await?;
+    wait_for("the other node to see the change", LIMIT, async || {
+        let status = pair.cluster.client_of(1).node_status().await;
+        status.is_ok_and(|it| it.discovery[0].services[0].member_count == 1)
+    })
+    .await?;
+    consul.process.kill()?;
+    pair.cluster.nodes[0].start()?;
+    pair.expect_members(&["d"]).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

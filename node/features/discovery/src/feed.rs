@@ -24,20 +24,18 @@ pub(crate) struct FeedState {
     pub(crate) key: FeedKey,
     /// Of the source.
     pub(crate) revision: u64,
-    /// The latest result, if it is a listing.
-    pub(crate) own: Option<Arc<Listing>>,
     pub(crate) has_failed: bool,
-    /// When the last listing was read, by this node or by another.
-    pub(crate) read_at: Option<Instant>,
+    /// The last listing, and when this node or another has read it.
+    pub(crate) last: Option<(Arc<Listing>, Instant)>,
 }
 
 pub(crate) struct Feed {
     pub(crate) source: Source,
     pub(crate) latest: watch::Receiver<Latest>,
     has_failed: bool,
-    read_at: Option<Instant>,
-    /// While it fails: the latest listing from another node, and whether that has been applied.
-    relayed: Option<(Relayed, bool)>,
+    last: Option<(Arc<Listing>, Instant)>,
+    /// The node that `last` is from, if it is another, and whether it has been applied.
+    relayed: Option<(String, bool)>,
     /// Dropping it ends the feed.
     _task: JoinSet<Infallible>,
 }
@@ -57,7 +55,7 @@ impl Feed {
             source: source.clone(),
             latest,
             has_failed: false,
-            read_at: None,
+            last: None,
             relayed: None,
             _task: task,
         }
@@ -78,42 +76,38 @@ impl Feed {
             (true, None) => tracing::info!(source, service, "a discovery source has recovered"),
             _ => {}
         }
-        if !self.has_failed {
-            self.relayed = None;
-            if latest.has_changed() {
-                self.read_at = Some(Instant::now());
-            }
+        if let Some(Ok(listing)) = latest.as_ref().filter(|_| latest.has_changed()) {
+            (self.last, self.relayed) = (Some((Arc::clone(listing), Instant::now())), None);
         }
-        match &mut self.relayed {
-            Some((relayed, is_applied)) => {
-                (Some(Ok(Arc::clone(&relayed.listing))), !std::mem::replace(is_applied, true))
+        match self.last.as_ref().zip(self.relayed.as_mut()) {
+            Some(((listing, _), (_, is_applied))) => {
+                (Some(Ok(Arc::clone(listing))), !std::mem::replace(is_applied, true))
             }
             None => (latest.clone(), latest.has_changed()),
         }
     }
 
-    pub(crate) fn accept(&mut self, relayed: Relayed) {
+    pub(crate) fn accept(&mut self, Relayed { revision, node, listing, read_at, .. }: Relayed) {
         if self.has_failed
-            && relayed.revision == self.source.resource.revision
-            && self.read_at < Some(relayed.read_at)
+            && revision == self.source.resource.revision
+            && self.last.as_ref().is_none_or(|it| it.1 < read_at)
         {
-            (self.read_at, self.relayed) = (Some(relayed.read_at), Some((relayed, false)));
+            (self.last, self.relayed) = (Some((listing, read_at)), Some((node, false)));
         }
     }
 
-    /// The node whose listings it uses, unless that node has stopped sending them.
+    /// The node whose listings it uses, unless that node cannot read the source either.
     pub(crate) fn relaying_node(&self) -> Option<String> {
-        let (relayed, _) = self.relayed.as_ref()?;
-        (relayed.read_at.elapsed() < RELAYED_MAX_AGE).then(|| relayed.node.clone())
+        let ((_, read_at), (node, _)) = self.last.as_ref().zip(self.relayed.as_ref())?;
+        (read_at.elapsed() < RELAYED_MAX_AGE).then(|| node.clone())
     }
 
     pub(crate) fn state(&self, key: &FeedKey) -> FeedState {
         FeedState {
             key: key.clone(),
             revision: self.source.resource.revision,
-            own: self.latest.borrow().clone().and_then(Result::ok),
             has_failed: self.has_failed,
-            read_at: self.read_at,
+            last: self.last.clone(),
         }
     }
 }

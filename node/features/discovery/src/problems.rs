@@ -1,6 +1,6 @@
 //! Turns the nodes' reports into status problems.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ballast_api::context::feature::Problems;
 use ballast_model::diagnostic::{DiscoveryProblem, short};
@@ -65,7 +65,7 @@ pub(crate) fn all(config: &Config, nodes: &[NodeReport]) -> Problems {
     let mut refusals = if claims.is_empty() {
         Vec::new()
     } else {
-        sites::plan(config, &claims, |_, _| false).refusals
+        sites::plan(config, (&claims, &BTreeSet::new()), |_, _| false).refusals
     };
     refusals.extend(
         unused.into_iter().filter(|it| claims.iter().any(|claim| claim.0.service == it.service)),

@@ -1,4 +1,4 @@
-//! A node that cannot read a source uses the listings of a node that can. This needs no quorum.
+//! A node that cannot read a source takes newer listings from the other nodes. This needs no quorum.
 //!
 //! Invariant: a listing replaces only an older one, and only for the same revision of its source.
 
@@ -78,19 +78,16 @@ pub(crate) async fn run(app: &App, watcher: &Watcher) {
 
 impl From<FeedState> for Wanted {
     fn from(state: FeedState) -> Self {
-        Self {
-            feed: state.key,
-            revision: state.revision,
-            age: state.read_at.map(|it| it.elapsed()),
-        }
+        Self { feed: state.key, revision: state.revision, age: state.last.map(|it| it.1.elapsed()) }
     }
 }
 
-/// This node's own listing, if it is newer than the other node's, and if its addresses mean the same there.
+/// This node's last listing, if it is newer than the other node's, and if its addresses mean the same there.
 fn newer(feeds: &[FeedState], wanted: Wanted) -> Option<Found> {
     let Wanted { feed, revision, age: other_age } = wanted;
     let state = feeds.iter().find(|it| it.key == feed && it.revision == revision)?;
-    let (listing, age) = (state.own.as_ref().filter(|it| !it.is_local)?, state.read_at?.elapsed());
+    let (listing, read_at) = state.last.as_ref().filter(|it| !it.0.is_local)?;
+    let age = read_at.elapsed();
     other_age.is_none_or(|it| age < it).then(|| Found {
         feed,
         revision,
@@ -117,9 +114,8 @@ mod tests {
             let (key, own) =
                 (("consul".to_owned(), None), Listing { is_local, ..Listing::default() });
             let wanted = Wanted { feed: key.clone(), revision, age };
-            let (own, read_at) = (Some(Arc::new(own)), Some(Instant::now()));
-            newer(&[FeedState { key, revision: 7, own, has_failed: false, read_at }], wanted)
-                .is_some()
+            let last = Some((Arc::new(own), Instant::now()));
+            newer(&[FeedState { key, revision: 7, has_failed: true, last }], wanted).is_some()
         };
         assert!(is_found(false, 7, None) && is_found(false, 7, Some(Duration::MAX)));
         assert!(!is_found(false, 7, Some(Duration::ZERO)));

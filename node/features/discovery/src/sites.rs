@@ -57,10 +57,26 @@ pub(crate) fn claims<'a>(sources: impl Iterator<Item = &'a DiscoveryStatus>) -> 
         .collect()
 }
 
-/// `is_over` is called for each part that no container asks for, with its service and a delay in seconds, and says whether to remove it.
-pub(crate) fn plan(
+/// The domains that a service still waits for, and has asked for while another service's containers did too. It must not
+/// get them just because those containers are being replaced. `before` is the previous result.
+pub(crate) fn contested(
     config: &Config,
     claims: &Claims,
+    before: &BTreeSet<String>,
+) -> BTreeSet<String> {
+    let (held, wanted): (Vec<_>, Vec<_>) = claims.iter().map(|it| &it.0).partition(|claim| {
+        config.sites.get(&claim.service).is_some_and(|it| it.spec.domains.contains(&claim.domain))
+    });
+    let held: BTreeSet<_> = held.into_iter().map(|it| &it.domain).collect();
+    let wanted = wanted.into_iter().map(|it| &it.domain);
+    wanted.filter(|it| held.contains(it) || before.contains(*it)).cloned().collect()
+}
+
+/// `is_over` is called for each part that no container asks for, with its service and a delay in seconds, and says whether to remove it.
+/// The set beside the claims is from [`contested`].
+pub(crate) fn plan(
+    config: &Config,
+    (claims, contested): (&Claims, &BTreeSet<String>),
     mut is_over: impl FnMut((&str, &Part), u32) -> bool,
 ) -> Plan {
     let settings_of = |source: &str| config.discovery_sources.get(source)?.spec.sites.as_ref();
@@ -103,6 +119,7 @@ pub(crate) fn plan(
             let mut same =
                 claims.iter().filter(|(_, source)| settings_of(source) == Some(settings));
             same.any(|(claim, _)| claim.service != name && Some(&claim.domain) == part.domain())
+                && !part.domain().is_some_and(|it| contested.contains(it))
         };
         let delay_s = |part: &Part| if is_awaited(part) { 0 } else { settings.delete_after_s };
         claimed.extend(unclaimed.into_iter().filter(|it| !is_over((name, it), delay_s(it))));
@@ -207,7 +224,15 @@ fn refusal(
         site.name != *service
             && site.spec.domains.iter().any(|it| it != ANY_DOMAIN && covers(it, domain))
     });
-    other.map(|it| taken(domain, Kind::Site, &it.name))
+    other.map(|it| match is_own(&it.labels) {
+        true => message!(
+            "discovery.domain_of_label_site",
+            "{domain} belongs to site {site}; to move it, remove that site's containers, and delete the site",
+            domain,
+            site = it.name
+        ),
+        false => taken(domain, Kind::Site, &it.name),
+    })
 }
 
 /// Refuses a new site for containers that someone has put into a pool, whose site may have protections. An existing site
@@ -264,7 +289,7 @@ pub(crate) fn deleted_in_vain<'a>(
     };
     let mut deleted = claims.iter().map(|it| &it.0.service).filter(|it| is_deleted(it)).peekable();
     deleted.peek()?;
-    let changes = plan(after, claims, |_, _| false).changes;
+    let changes = plan(after, (claims, &BTreeSet::new()), |_, _| false).changes;
     deleted.find(|it| changes.contains_key(*it))
 }
 

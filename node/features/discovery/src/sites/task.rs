@@ -2,7 +2,7 @@
 //!
 //! Invariant: nothing is removed unless every traffic node has read every source of the service, for the whole delay.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -15,7 +15,7 @@ use ballast_model::{Command, CommandBody, Config, Edit, NodeRole, Origin, Outcom
 use futures_util::future::join_all;
 use tokio::time::sleep;
 
-use super::{Part, claims, plan};
+use super::{Part, claims, contested, plan};
 use crate::{Discovery, Watcher};
 
 /// Path below `/peer/v1/`.
@@ -23,15 +23,20 @@ const PEER_SOURCES: &str = "discovery/sources";
 const PEER_TIMEOUT: Duration = Duration::from_millis(500);
 const INTERVAL: Duration = Duration::from_millis(500);
 
-/// Since when no container has asked for each part of a service.
-type Unclaimed = BTreeMap<(String, Part), Instant>;
+/// What the leader remembers from one round to the next.
+#[derive(Default)]
+struct Round {
+    /// Since when no container has asked for each part of a service.
+    unclaimed: BTreeMap<(String, Part), Instant>,
+    contested: BTreeSet<String>,
+}
 
 /// It sleeps while no source has `sites`.
 pub(crate) async fn run(app: &App) {
-    let (mut snapshots, mut unclaimed) = (app.store.watch(), Unclaimed::new());
+    let (mut snapshots, mut round) = (app.store.watch(), Round::default());
     while snapshots.wait_for(|it| with_sites(&it.state.config).next().is_some()).await.is_ok() {
         let is_leader = app.store.status().leader_id == Some(app.store.node_id());
-        unclaimed = if is_leader { reconcile(app, &unclaimed).await } else { Unclaimed::new() };
+        round = if is_leader { reconcile(app, &round).await } else { Round::default() };
         sleep(INTERVAL).await;
     }
 }
@@ -40,7 +45,7 @@ fn with_sites(config: &Config) -> impl Iterator<Item = &String> {
     config.discovery_sources.iter().filter(|it| it.spec.sites.is_some()).map(|it| &it.name)
 }
 
-async fn reconcile(app: &App, before: &Unclaimed) -> Unclaimed {
+async fn reconcile(app: &App, before: &Round) -> Round {
     let snapshot = app.snapshot();
     let config = &snapshot.state.config;
     let nodes = config.nodes.iter().filter(|it| it.spec.role == NodeRole::Traffic);
@@ -48,14 +53,16 @@ async fn reconcile(app: &App, before: &Unclaimed) -> Unclaimed {
     let is_read = |name: &String| {
         reports.iter().all(|node| node.iter().any(|it| it.name == *name && it.is_connected))
     };
-    let (now, mut unclaimed) = (Instant::now(), Unclaimed::new());
-    let plan = plan(config, &claims(reports.iter().flatten()), |(service, part), delay_s| {
+    let (now, mut unclaimed) = (Instant::now(), BTreeMap::new());
+    let claims = claims(reports.iter().flatten());
+    let contested = contested(config, &claims, &before.contested);
+    let plan = plan(config, (&claims, &contested), |(service, part), delay_s| {
         let sources = config.pools.get(service).into_iter().flat_map(|it| &it.spec.services);
         if !sources.map(|it| &it.source).all(is_read) {
             return false;
         }
         let key = (service.to_owned(), part.clone());
-        let since = before.get(&key).copied().unwrap_or(now);
+        let since = before.unclaimed.get(&key).copied().unwrap_or(now);
         unclaimed.insert(key, since);
         (now - since).as_secs() >= u64::from(delay_s)
     });
@@ -64,7 +71,7 @@ async fn reconcile(app: &App, before: &Unclaimed) -> Unclaimed {
             break;
         }
     }
-    unclaimed
+    Round { unclaimed, contested }
 }
 
 /// Returns whether the log accepts entries. The next round repeats what has failed.

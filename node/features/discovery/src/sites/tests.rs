@@ -36,14 +36,20 @@ fn config() -> Config {
     .fold(Config::default(), |config, (kind, document)| with(&config, kind, document))
 }
 
-/// Applies the plan for claims of the form `source service domain`. Returns the IDs of the refusals too.
-fn apply(config: &Config, claims: &[&str], is_over: bool) -> (Config, Vec<String>) {
+/// Each has the form `source service domain`.
+fn parse(claims: &[&str]) -> Claims {
     let claims = claims.iter().map(|it| {
         let [source, service, domain] =
             it.split(' ').map(str::to_owned).collect::<Vec<_>>().try_into().unwrap();
         (SiteClaim { service, domain }, source)
     });
-    let plan = plan(config, &claims.collect(), |_, delay_s| is_over || delay_s == 0);
+    claims.collect()
+}
+
+/// Applies the plan for these claims. Returns the IDs of the refusals too.
+fn apply(config: &Config, claims: &[&str], is_over: bool) -> (Config, Vec<String>) {
+    let plan =
+        plan(config, (&parse(claims), &BTreeSet::new()), |_, delay_s| is_over || delay_s == 0);
     let config = plan
         .changes
         .values()
@@ -96,7 +102,7 @@ fn labels_take_nothing_from_anyone_else() {
         ("a x bank.test", "domain_taken"),
         ("a x ann.blogs.test", "domain_taken"),
         ("a x pay.hr.test", "domain_taken"),
-        ("a aaa shop.test", "domain_taken"),
+        ("a aaa shop.test", "domain_of_label_site"),
         ("a bank x.test", "name_taken"),
         ("a payroll x.test", "service_in_use"),
         ("a own x.test", "name_taken"),
@@ -137,6 +143,17 @@ fn a_renamed_service_gets_its_domain_without_the_delay() {
     let steps = ["a old x.test", "a new x.test", "a new x.test"];
     let config = steps.iter().fold(config(), |config, claim| apply(&config, &[claim], false).0);
     assert_eq!((&*domains(&config, "old"), &*domains(&config, "new")), ("", "x.test"));
+}
+
+#[test]
+fn a_refused_service_does_not_get_a_domain_while_its_owner_is_being_replaced() {
+    let (config, _) = apply(&config(), &["a shop x.test"], false);
+    let before = contested(&config, &parse(&["a shop x.test", "a other x.test"]), &BTreeSet::new());
+    let claims = parse(&["a other x.test"]);
+    let during = contested(&config, &claims, &before);
+    assert!(plan(&config, (&claims, &during), |_, delay_s| delay_s == 0).changes.is_empty());
+    assert!(!plan(&config, (&claims, &during), |_, _| true).changes.is_empty());
+    assert!(contested(&config, &parse(&["a shop x.test"]), &during).is_empty());
 }
 
 #[test]

@@ -114,6 +114,10 @@ async fn a_good_canary_is_promoted_across_a_leader_change() -> Result<()> {
     shop.roll_out().await?;
     shop.wait_until(|it| it.state == RolloutState::Running).await?;
     ensure!(!shop.cluster.apply(&shop.file).await?.applied);
+    let (mut other, mut options) = (shop.file.clone(), ballast_client::ApplyOptions::default());
+    (other["sites"][0]["spec"]["pool"], options.write.dry_run) = ("v2".into(), true);
+    let plan = shop.cluster.client().apply_with(&other, &options).await?.value.plan;
+    ensure!(plan.diagnostics.iter().any(|it| it.code == "rollout_ended"), "{plan:?}");
 
     let leader = shop.cluster.leader().await?;
     shop.cluster.nodes[leader].sigkill()?;
@@ -202,6 +206,12 @@ async fn without_a_quorum_the_status_says_how_to_take_the_canary_out() -> Result
         |it: &ClusterStatus| it.diagnostics.iter().any(|it| it.code == "rollout_frozen");
     shop.cluster.wait_for_status("the frozen rollout", LIMIT, is_reported).await?;
     shop.cluster.ctl().run(["member", "force-offline", "v2", "a", "--wait"]).await?;
+    let status = shop.cluster.status().await?;
+    ensure!(
+        status.diagnostics.iter().all(|it| it.code != "site_unserved"),
+        "{:?}",
+        status.problems
+    );
     shop.expect("a=b", "v1").await
 }
 
@@ -360,4 +370,41 @@ async fn a_checked_commit_confirms_itself_or_is_rolled_back_with_the_evidence() 
         bad.0.problems
     );
     Ok(())
+}
+
+/// Waits for the rollback of a checked change during which no request fails.
+async fn expect_rollback_for_pool(change: impl FnOnce(&mut Value)) -> Result<()> {
+    let lab = Lab::loopback()?;
+    let mut shop = Shop::start(Cluster::one_node(&lab).await?, |_| {}).await?;
+    let monitor = json!({ "type": "tcp", "interval_ms": 10_000, "fall": 20 });
+    shop.file["monitors"] = json!([{ "name": "slow", "spec": monitor }]);
+    shop.file["pools"][0]["spec"]["monitors"] = json!(["slow"]);
+    shop.file["pools"][1]["spec"]["members"] = json!([]);
+    shop.cluster.apply(&shop.file).await?;
+    wait_for("the member to serve", LIMIT, async || shop.get("a=b").await.is_ok()).await?;
+    let load = shop.load(0);
+    change(&mut shop.file);
+    let mut options = ballast_client::ApplyOptions::default();
+    (options.confirm_within_ms, options.write.auto_confirm) = (Some(60_000), true);
+    shop.cluster.client().apply_with(&shop.file, &options).await?;
+    let is_reported = |it: &ClusterStatus| {
+        it.problems.iter().any(|it| it.contains("rolled back, because it sends requests"))
+    };
+    shop.cluster.wait_for_status("the rollback", LIMIT, is_reported).await?;
+    ensure!(load.take().error_percent() == 0.0);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_check_rolls_back_a_route_to_an_empty_pool_and_a_monitor_that_starts_to_fail()
+-> Result<()> {
+    let route = json!({ "name": "api", "when": { "path": { "prefix": "/api" } }, "action": { "pool": "v2" } });
+    let monitor = json!({ "type": "tcp", "interval_ms": 10_000, "fall": 20, "tcp": { "steps": [
+        { "send": "GET / HTTP/1.0\r\nHost: x\r\n\r\n", "expect": "no such text" },
+    ] } });
+    tokio::try_join!(
+        expect_rollback_for_pool(|file| file["sites"][0]["spec"]["routes"] = json!([route])),
+        expect_rollback_for_pool(|file| file["monitors"][0]["spec"] = monitor),
+    )
+    .map(drop)
 }

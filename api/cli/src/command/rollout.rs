@@ -104,6 +104,16 @@ impl Rollout {
         };
         let written =
             context.client()?.control_rollout(&site, action, &write_options(wait)).await?;
+        let spec = &written.value.spec;
+        let finished = spec.rollout.as_ref().filter(|_| action == RolloutAction::Finish);
+        if let Some(rollout) = finished
+            .filter(|it| spec.pool_of(it.settings.route.as_deref()) != Some(&it.stable_pool))
+        {
+            let (new, old) = (safe(&rollout.settings.pool), safe(&rollout.stable_pool));
+            note(&format!(
+                "note: if a file declares this site, name pool {new} there; applying it with {old} moves all traffic back"
+            ));
+        }
         let state = written.value.spec.rollout.as_deref().map(summary).unwrap_or_default();
         print_written(context.output, &written, &format!("site {site}: {state}"))
     }

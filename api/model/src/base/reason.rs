@@ -171,6 +171,8 @@ pub enum CheckFailure {
     SilentNode,
     /// A discovery source failed, or listed no instance for a pool.
     Discovery,
+    /// The change sends requests to a pool whose members are all unavailable or failing their health checks.
+    Unavailable,
     /// The change removes a site or a domain from labels later.
     PendingRemoval,
     /// The change affects calls between sidecars, which the check does not measure.

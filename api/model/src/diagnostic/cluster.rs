@@ -174,7 +174,7 @@ diagnoses! {
             }),
             left = if_any(left, |names| phrase!("; kept because other resources use them: {names}", names));
         /// A change with `auto_confirm` did not pass its check. `cause` is `errors`, `latency`, `traffic`, `inconclusive`,
-        /// `silent_node`, `discovery`, `pending_removal` or `mesh`.
+        /// `silent_node`, `discovery`, `unavailable`, `pending_removal` or `mesh`.
         ChangeFailedCheck(Warning, "change_failed_check") {
             change: u64,
             actor: String,
@@ -197,6 +197,7 @@ diagnoses! {
                 CheckFailure::Inconclusive => phrase!("there was too little traffic to tell"),
                 CheckFailure::SilentNode => phrase!("a node did not report its traffic"),
                 CheckFailure::Discovery => phrase!("a discovery source failed, or listed no instance for a pool"),
+                CheckFailure::Unavailable => phrase!("it sends requests to a pool whose members are all unavailable or failing their health checks"),
                 CheckFailure::PendingRemoval => phrase!("it would have removed a site or a domain from labels later"),
                 CheckFailure::Mesh => phrase!("calls in the service mesh are not measured"),
             };

@@ -252,7 +252,7 @@ pub fn combine(
             Health::Checking | Health::Down => (Health::Checking, Some(checking)),
         }
     } else {
-        (Health::Up, monitors.last())
+        (Health::Up, monitors.iter().find(|(_, machine)| machine.last_failed()).or(monitors.last()))
     };
     let (name, mut report) =
         decisive.map(|(name, machine)| (*name, machine.report())).unwrap_or_default();

@@ -8,19 +8,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use ballast_api::context::app::App;
-use ballast_api::peers::reports::reports;
 use ballast_clock::now_ms;
 use ballast_model::check::{CheckFailure, FailedCheck};
 use ballast_model::spec::site::rollout::RolloutSettings;
 use ballast_model::{
-    AnyDraft, Command, CommandBody, Config, Edit, EditAction, Kind, Origin, Outcome, Plan,
+    AnyDraft, Command, CommandBody, Config, Edit, EditAction, Kind, Origin, Outcome,
     ProvisionalChange, ResourceRef,
 };
 use tokio::time::sleep;
 
 use crate::analysis::{Sample, Verdict, decide};
+use crate::obstacles;
 use crate::periods::{self, Periods};
-use crate::windows::is_abandoned;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 /// How long before its deadline an undecided change is rolled back here, so that the rollback has the evidence.
@@ -49,7 +48,7 @@ async fn check(app: &App, change: &ProvisionalChange) {
     let snapshot = app.snapshot();
     let config = &snapshot.state.config;
     let affected = affected(config, change);
-    let mut obstacle = obstacle(app, config, &affected).await;
+    let mut obstacle = obstacles::find(app, config, change, &affected).await;
     let (history, at_s) = (app.store.history().await, change.at_ms / 1_000);
     let undone = snapshot.state.cluster.undone.iter().filter_map(|undone| {
         let made = history.records().rev().find(|it| it.index == undone.index)?;
@@ -110,53 +109,6 @@ fn is_narrowed(config: &Config, edit: &Edit) -> bool {
         }),
         _ => false,
     }
-}
-
-/// Why healthy traffic would not show that the change is harmless.
-async fn obstacle(
-    app: &App,
-    config: &Config,
-    affected: &BTreeSet<ResourceRef>,
-) -> Option<CheckFailure> {
-    if affected.iter().any(|it| matches!(it.kind, Kind::Mesh | Kind::MeshService)) {
-        // Calls between sidecars are not in the metrics history.
-        Some(CheckFailure::Mesh)
-    } else if removes_domains_later(app, config, affected) {
-        Some(CheckFailure::PendingRemoval)
-    } else {
-        (!has_current_members(app, config, affected).await).then_some(CheckFailure::Discovery)
-    }
-}
-
-/// Whether a site from labels will lose a domain. It keeps working until `delete_after_s` has passed.
-fn removes_domains_later(app: &App, config: &Config, affected: &BTreeSet<ResourceRef>) -> bool {
-    let is_affected =
-        |kind, name: &str| affected.contains(&ResourceRef { kind, name: name.to_owned() });
-    let mut plan = Plan::default();
-    plan.warn(app.features.iter().flat_map(|it| it.warnings(config, &is_affected)));
-    plan.diagnostics
-        .iter()
-        .any(|it| matches!(&*it.code, "label_domains_revoked" | "label_site_withdrawn"))
-}
-
-/// Whether no affected pool lives on the members that it had before. A wrong URL, token or tag causes no errors at first.
-async fn has_current_members(app: &App, config: &Config, affected: &BTreeSet<ResourceRef>) -> bool {
-    let pools = affected.iter().filter(|it| it.kind == Kind::Pool);
-    let pools: Vec<_> = pools
-        .filter_map(|it| config.pools.get(&it.name))
-        .filter(|it| !it.spec.services.is_empty())
-        .collect();
-    if pools.is_empty() {
-        return true;
-    }
-    reports(app, config).await.iter().flat_map(|it| &it.status).all(|status| {
-        let has_failed =
-            |name: &str| status.discovery.iter().any(|it| it.name == name && !it.is_connected);
-        pools.iter().all(|pool| {
-            !is_abandoned(&pool.name, &pool.spec, &status.discovery)
-                && !pool.spec.services.iter().any(|it| has_failed(&it.source))
-        })
-    })
 }
 
 /// The resources of a change, and all that use them. A change to the cluster's network affects every virtual server.

@@ -10,6 +10,7 @@ mod analysis;
 mod api;
 mod commits;
 mod controller;
+mod obstacles;
 mod periods;
 mod problems;
 mod windows;

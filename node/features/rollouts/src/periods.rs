@@ -28,6 +28,10 @@ const EXPECTED_MIN_COUNT: f64 = 30.0;
 const NARROWED_MIN_SHARE: f64 = 0.9;
 /// On a quiet site, this many requests show a change from mostly successes to none.
 const QUIET_MIN_COUNT: u64 = 3;
+/// With fewer requests, a step of the history does not show the usual error rate.
+const STEP_MIN_COUNT: u64 = 20;
+/// How far the share of errors in a step must exceed the usual one to be an incident.
+const INCIDENT_MIN_SHARE: f64 = 0.05;
 
 /// What all nodes have served in some time.
 #[derive(Clone, Copy, Debug, Default)]
@@ -113,20 +117,16 @@ pub(crate) async fn read(
     // The step in which the change was made belongs to neither period.
     let edge_s = at_s - at_s % step_s;
     let after = (edge_s + step_s).max(now_s.saturating_sub(AFTER_MAX_S))..now_s;
-    let [before, after] = [before, after].map(|range| period(app, config, (&key, is_http), range));
+    let [before, after] = [before, after].map(|range| columns(app, config, &key, range));
     let ((before, has_all), (after, still_has_all)) = tokio::join!(before, after);
+    let (before, after) = (without_incidents(&before, is_http), add_up(&after, is_http, |_| true));
     (
         Periods { before, after, duration_s: now_s.saturating_sub(at_s), is_narrowed: false },
         has_all && still_has_all,
     )
 }
 
-async fn period(
-    app: &App,
-    config: &Config,
-    (key, is_http): (&str, bool),
-    range: Range<u64>,
-) -> (Period, bool) {
+async fn columns(app: &App, config: &Config, key: &str, range: Range<u64>) -> (Columns, bool) {
     let grid = Grid::covering(range.start, range.end, SAMPLE_INTERVAL_S);
     let ask = Ask {
         of: Subject::VirtualServer { virtual_server: key.to_owned() },
@@ -137,11 +137,43 @@ async fn period(
     let reports = join_all(nodes.map(|it| measured_by(app, it.spec.node_id, &ask))).await;
     let mut columns = Columns::new(grid);
     reports.iter().flatten().for_each(|it| columns.add(&it.columns));
-    (add_up(&columns, is_http), reports.iter().all(Result::is_ok))
+    (columns, reports.iter().all(Result::is_ok))
 }
 
-fn add_up(columns: &Columns, is_http: bool) -> Period {
-    let sum = |name: &str| columns.get(name).unwrap_or_default().iter().sum::<u64>();
+/// Adds up a period without the incidents that have ended in it, whose errors would excuse those of the change.
+fn without_incidents(columns: &Columns, is_http: bool) -> Period {
+    let whole = add_up(columns, is_http, |_| true);
+    if whole.counts.error_count == 0 {
+        return whole;
+    }
+    let steps = 0..columns.get(names::KNOWN_S).map_or(0, <[u64]>::len);
+    let steps = steps.map(|step| add_up(columns, is_http, |it| it == step).counts);
+    let incidents =
+        incidents(&steps.map(|it| (it.request_count, it.error_count)).collect::<Vec<_>>());
+    add_up(columns, is_http, |it| !incidents.contains(&it))
+}
+
+/// The steps with clearly more errors than the best one, given the requests and errors of each. Empty if the latest is
+/// among them, because a change that only lessens an incident must not be rolled back.
+fn incidents(steps: &[(u64, u64)]) -> Vec<usize> {
+    let busy = || steps.iter().enumerate().filter(|it| it.1.0 >= STEP_MIN_COUNT);
+    let best = busy().map(|(_, it)| it.1 as f64 / it.0 as f64).fold(1.0, f64::min);
+    let is_incident = |&(requests, errors): &(u64, u64)| {
+        // Chance alone rarely adds more than three standard deviations.
+        errors as f64
+            > (best + INCIDENT_MIN_SHARE) * requests as f64 + 1.5 * (requests as f64).sqrt()
+    };
+    if steps.iter().rfind(|it| it.0 > 0).is_some_and(is_incident) {
+        return Vec::new();
+    }
+    (0..steps.len()).filter(|it| is_incident(&steps[*it])).collect()
+}
+
+fn add_up(columns: &Columns, is_http: bool, has_step: impl Fn(usize) -> bool) -> Period {
+    let sum = |name: &str| {
+        let steps = columns.get(name).unwrap_or_default().iter().enumerate();
+        steps.filter(|it| has_step(it.0)).map(|it| it.1).sum::<u64>()
+    };
     let of = |prefix: &str, suffix: &str| sum(&format!("{prefix}{suffix}"));
     let sampled_s = sum(names::KNOWN_S);
     if !is_http {
@@ -179,6 +211,15 @@ fn add_up(columns: &Columns, is_http: bool) -> Period {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_baseline_leaves_out_an_incident_only_if_it_has_ended() {
+        let (good, bad) = ((200, 1), (200, 120));
+        assert_eq!(incidents(&[good, bad, bad, good]), [1, 2]);
+        assert!(incidents(&[good, bad, bad, (0, 0)]).is_empty());
+        assert!(incidents(&[(200, 90), bad, (200, 100)]).is_empty());
+        assert!(incidents(&[(2, 0), (2, 2), (2, 0)]).is_empty());
+    }
 
     #[test]
     fn the_baseline_leaves_out_changes_that_were_rolled_back() {

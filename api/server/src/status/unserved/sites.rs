@@ -30,6 +30,14 @@ pub(super) fn problems(
         };
         for (need, is_total) in &site_needs {
             for (fault, nodes) in faults_of(need) {
+                // The stable pool takes the clients of a canary without members.
+                let rollout = site.rollout.as_ref().filter(|it| it.state.is_active());
+                if rollout.is_some_and(|it| {
+                    *need == (Kind::Pool, it.settings.pool.clone())
+                        && faults_of(&(Kind::Pool, it.stable_pool.clone())).next().is_none()
+                }) {
+                    continue;
+                }
                 let is_total = (*is_total && !spares(fault)) || all_pools_fail(nodes);
                 outages.entry((!is_total, nodes, fault)).or_default().push(name.to_owned());
             }

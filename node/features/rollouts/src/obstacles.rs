@@ -1,0 +1,94 @@
+//! Finds the harm that a change does without causing errors during its check.
+
+use std::collections::BTreeSet;
+
+use ballast_api::context::app::App;
+use ballast_api::peers::reports::reports;
+use ballast_model::check::CheckFailure;
+use ballast_model::plan::needs;
+use ballast_model::status::NodeStatus;
+use ballast_model::{AdminState, Config, Kind, Plan, ProvisionalChange, ResourceRef};
+
+use crate::windows::is_abandoned;
+
+/// Why healthy traffic would not show that the change is harmless. `affected` has its resources and all that use them.
+pub(crate) async fn find(
+    app: &App,
+    config: &Config,
+    change: &ProvisionalChange,
+    affected: &BTreeSet<ResourceRef>,
+) -> Option<CheckFailure> {
+    if affected.iter().any(|it| matches!(it.kind, Kind::Mesh | Kind::MeshService)) {
+        // Calls between sidecars are not in the metrics history.
+        return Some(CheckFailure::Mesh);
+    }
+    if removes_domains_later(app, config, affected) {
+        return Some(CheckFailure::PendingRemoval);
+    }
+    let earlier = config.edited(change.rollback_edits(), 0, 0);
+    let (needed, were_needed) =
+        (needed(config, affected), needed(earlier.as_ref().unwrap_or(config), affected));
+    let is_affected =
+        |name: &String| affected.contains(&ResourceRef { kind: Kind::Pool, name: name.clone() });
+    // A pool that was already down, and that the change leaves alone, is not the change's fault.
+    let new: BTreeSet<_> = needed.difference(&were_needed).map(|it| &it.1).collect();
+    let nodes = reports(app, config).await;
+    let nodes = || nodes.iter().flat_map(|it| &it.status);
+    let mut pools =
+        config.pools.iter().filter(|it| new.contains(&it.name) || is_affected(&it.name));
+    pools.find_map(|pool| {
+        let has_failed = |status: &NodeStatus| {
+            let mut failing = status.discovery.iter().filter(|it| !it.is_connected);
+            failing.any(|source| pool.spec.services.iter().any(|it| it.source == source.name))
+        };
+        // With a wrong URL, token or tag, a pool lives on the members that it had before.
+        if nodes().any(|it| has_failed(it) || is_abandoned(&pool.name, &pool.spec, &it.discovery)) {
+            return Some(CheckFailure::Discovery);
+        }
+        let is_down = nodes().any(|it| is_down_or_failing(&pool.name, it));
+        (is_down && needed.iter().any(|it| it.1 == pool.name)).then_some(CheckFailure::Unavailable)
+    })
+}
+
+/// A monitor with a long interval can take longer to mark its members down than the check lasts.
+fn is_down_or_failing(pool: &str, node: &NodeStatus) -> bool {
+    let enabled =
+        node.members.iter().filter(|it| it.pool == pool && it.admin_state == AdminState::Enabled);
+    let mut enabled = enabled.peekable();
+    node.pool_outages.iter().any(|it| it.pool == pool)
+        || enabled.peek().is_some() && enabled.all(|it| it.diagnostic.is_some())
+}
+
+/// Each affected site or virtual server with each pool that it sends requests to.
+fn needed<'a>(
+    config: &Config,
+    affected: &'a BTreeSet<ResourceRef>,
+) -> BTreeSet<(&'a ResourceRef, String)> {
+    let mut needed = BTreeSet::new();
+    for user in affected {
+        let site = config
+            .sites
+            .get(&user.name)
+            .filter(|it| user.kind == Kind::Site && it.spec.is_serving());
+        let server = config
+            .virtual_servers
+            .get(&user.name)
+            .filter(|it| user.kind == Kind::VirtualServer && it.spec.enabled);
+        let of_site = site.into_iter().flat_map(|it| needs::of_site(config, &it.spec).into_keys());
+        let of_server = server.into_iter().flat_map(|it| needs::of_server(config, it).into_keys());
+        let all = of_site.chain(of_server.map(|(kind, name)| (kind, name.to_owned())));
+        needed.extend(all.filter(|it| it.0 == Kind::Pool).map(|it| (user, it.1)));
+    }
+    needed
+}
+
+/// Whether a site from labels will lose a domain. It keeps working until `delete_after_s` has passed.
+fn removes_domains_later(app: &App, config: &Config, affected: &BTreeSet<ResourceRef>) -> bool {
+    let is_affected =
+        |kind, name: &str| affected.contains(&ResourceRef { kind, name: name.to_owned() });
+    let mut plan = Plan::default();
+    plan.warn(app.features.iter().flat_map(|it| it.warnings(config, &is_affected)));
+    plan.diagnostics
+        .iter()
+        .any(|it| matches!(&*it.code, "label_domains_revoked" | "label_site_withdrawn"))
+}

@@ -138,9 +138,9 @@ impl Mesh {
                 let problems = super::bgp::problems(&client.status().await?, &["mesh_"]);
                 output.print(&(render::status(&status, output.colours()) + &problems))
             }
-            Self::Workloads { service } => {
-                if let Some(service) = &service {
-                    client.get::<MeshServiceSpec>(service).await?;
+            Self::Workloads { mut service } => {
+                if let Some(name) = &service {
+                    service = client.get::<MeshServiceSpec>(name).await?.spec.port_of.or(service);
                 }
                 let mut workloads = client.mesh_status().await?.workloads;
                 workloads.retain(|it| service.as_ref().is_none_or(|name| *name == it.service));

@@ -5,11 +5,10 @@ use ballast_model::spec::mesh_service::SITE_CALLER;
 use ballast_model::{
     AnyResource, Config, Edit, FieldErrors, Kind, Message, ResourceRef, Scope, message,
 };
-use ballast_raft_store::History;
+use ballast_raft_store::{History, Store};
 
 use super::{cluster_wide, refused};
 use crate::base::failure::{Answer, Failure};
-use crate::context::call::Call;
 
 /// Tokens and workloads belong to the owners of their service.
 pub(super) fn check_change(scope: &Scope, config: &Config, change: &MeshChange) -> Answer<()> {
@@ -45,11 +44,12 @@ pub(super) fn check_port(
 /// The name of a service or a site is its identity, so taking a name that another team already trusts would grant access.
 /// The team that last had the name may have it again.
 pub(crate) async fn check_new_identities(
-    call: &Call,
+    scope: &Scope,
+    store: &Store,
     [before, after]: [&Config; 2],
     edits: &[Edit],
 ) -> Answer<()> {
-    let (scope, mut errors) = (call.scope(), FieldErrors::default());
+    let mut errors = FieldErrors::default();
     if scope.is_unlimited() {
         return Ok(());
     }
@@ -79,7 +79,7 @@ pub(crate) async fn check_new_identities(
             .mesh_services
             .iter()
             .any(|it| !scope.owns(&it.labels) && it.spec.mentions(&caller));
-        if is_trusted && !was_own(scope, &*call.app.store.history().await, edit.resource()) {
+        if is_trusted && !was_own(scope, &*store.history().await, edit.resource()) {
             errors.of(edit.resource(), |errors| errors.push("name", "outside_scope", message));
         }
     }

@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use ballast_model::mesh::WorkloadState;
 use ballast_model::status::ClusterStatus;
 use ballast_test_support::postgres::Postgres;
-use ballast_test_support::{Cluster, Lab, Sidecar, process, programs, wait_for};
+use ballast_test_support::{Cluster, Lab, Origin, Sidecar, process, programs, wait_for};
 use rustix::process::Signal;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -24,7 +24,7 @@ pub(super) struct Database {
     pub(super) sidecar: Sidecar,
     _server: Postgres,
     pub(super) cluster: Cluster,
-    _lab: Lab,
+    lab: Lab,
     /// The caller's local port.
     pub(super) address: SocketAddr,
 }
@@ -48,7 +48,7 @@ impl Database {
         sidecar.wait_for_state(&cluster, WorkloadState::Healthy).await?;
         let caller = Sidecar::start(&cluster, &lab.host("web-1", 25)?, "web", None).await?;
         let address = caller.local(ports.db);
-        Ok(Self { caller, sidecar, _server: server, cluster, _lab: lab, address })
+        Ok(Self { caller, sidecar, _server: server, cluster, lab, address })
     }
 
     async fn wait_for_in_flight(&self, count: u64) -> Result<()> {
@@ -181,8 +181,15 @@ async fn a_failed_upgrade_changes_nothing_and_old_processes_never_serve_alone() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_last_workload_accepts_connections_while_it_drains() -> Result<()> {
+async fn the_last_workload_accepts_connections_while_it_drains_even_beside_a_standby() -> Result<()>
+{
     let mut db = Database::start().await?;
+    // It does not speak PostgreSQL's protocol, so a query that reaches it fails.
+    let other = Origin::start(&db.lab.host("db-2", 27)?).await?;
+    let standby = Sidecar::prepare(&db.cluster, other.host(), "db", Some(other.http())).await?;
+    let mut standby = standby.with(&[], &["--standby"]);
+    standby.resume()?;
+    standby.wait_for_state(&db.cluster, WorkloadState::Healthy).await?;
     let mut pooled = Session::open(db.address).await?;
     db.wait_for_in_flight(1).await?;
     db.sidecar.signal(Signal::TERM)?;

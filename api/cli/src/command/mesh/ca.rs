@@ -56,7 +56,12 @@ impl Ca {
                 is_late =
                     !has_switched_within(&client, wait_timeout_s).await? && wait_timeout_s > 0;
             }
-            Self::Finish { force } => client.finish_mesh_ca_rotation(force).await?,
+            Self::Finish { force } => {
+                client.finish_mesh_ca_rotation(force).await?;
+                note(
+                    "note: take a new backup; sidecars do not trust the CA in a backup from before the rotation",
+                );
+            }
             Self::Cancel => {
                 let was_rotating = client.mesh_status().await?.ca_rotation.is_some();
                 client.cancel_mesh_ca_rotation().await?;

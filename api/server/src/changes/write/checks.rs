@@ -48,7 +48,7 @@ pub(super) async fn run(
         scope::check_no_escalation(token, config, body, after)?;
     }
     if let Some(after) = after {
-        scope::check_new_identities(call, [config, after], edits).await?;
+        scope::check_new_identities(scope, &call.app.store, [config, after], edits).await?;
         capacity::check(&call.app, config, after).await?;
         released::check_write(call, edits, config, after)?;
         call.app.features.check_change(before, after)?;

@@ -7,7 +7,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, Result, anyhow, bail, ensure};
+use anyhow::{Context, Result, anyhow, bail};
 use ballast_clock::since_epoch;
 use ballast_mesh::protocol::{
     Channel, FromNode, FromSidecar, NODE_MESSAGE_MAX_BYTES, Refusal, SILENCE_LIMIT, SidecarStatus,
@@ -25,7 +25,8 @@ use super::{Sidecar, enrollment};
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// The pause after all nodes have been tried, in ms. It is random, so that sidecars do not return all at once.
 const PAUSE_MS: std::ops::Range<u64> = 250..1_500;
-/// How long a sidecar stays with a node that has no quorum or is behind, before it tries another.
+/// How long a sidecar stays with a node that has no quorum or is behind, before it tries another. The time
+/// doubles up to four times while no node is better, because the status lacks a sidecar that is between nodes.
 const STALE_LIMIT: Duration = Duration::from_secs(3);
 /// Shortest time between two renewals, in case this machine's clock is far ahead.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
@@ -263,12 +264,14 @@ impl Session<'_> {
                     self.publish(index).await;
                     if has_quorum || !self.has_alternative {
                         self.in_sync_at = Instant::now();
+                        self.sidecar.stale_count.set(0);
                     }
                 }
-                ensure!(
-                    self.in_sync_at.elapsed() < STALE_LIMIT,
-                    "the node has no quorum, or its configuration is out of date"
-                );
+                let stale_count = self.sidecar.stale_count.get();
+                if self.in_sync_at.elapsed() >= STALE_LIMIT * 2_u32.pow(stale_count) {
+                    self.sidecar.stale_count.set((stale_count + 1).min(4));
+                    bail!("the node has no quorum, or its configuration is out of date");
+                }
             }
         }
         Ok(())

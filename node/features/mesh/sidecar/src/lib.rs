@@ -59,6 +59,8 @@ struct Sidecar {
     phase: watch::Sender<Phase>,
     /// Whether the cluster last said that no other workload of the pool takes calls.
     is_last: Cell<bool>,
+    /// How many nodes in a row it has left because they had no quorum or were behind.
+    stale_count: Cell<u32>,
     old_processes: Vec<OldProcess>,
     /// Why the last upgrade has failed.
     upgrade_error: RefCell<Option<String>>,
@@ -112,6 +114,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<()> {
         traffic: Mutex::default(),
         phase: watch::Sender::new(Phase::Serving),
         is_last: Cell::new(false),
+        stale_count: Cell::new(0),
         old_processes: Vec::new(),
         upgrade_error: RefCell::default(),
     };

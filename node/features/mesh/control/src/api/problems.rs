@@ -1,13 +1,14 @@
 //! What the cluster's status says about the service mesh.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use ballast_api::context::app::App;
 use ballast_api::context::feature::Problems;
 use ballast_clock::now_ms;
 use ballast_mesh::WINDOW_S;
 use ballast_model::diagnostic::MeshProblem;
-use ballast_model::mesh::{MeshStatus, WorkloadState, WorkloadStatus};
+use ballast_model::mesh::{MeshStatus, Workload, WorkloadState, WorkloadStatus};
 use ballast_model::spec::mesh_service::is_ingress;
 use ballast_model::status::NodeReport;
 use ballast_model::{Action, Config, Diagnostic, MeshProtocol, MeshServiceSpec, State};
@@ -28,7 +29,7 @@ pub(crate) async fn problems(app: &App, state: &State, nodes: &[NodeReport]) -> 
     let Some(mesh) = state.config.mesh() else { return Problems::default() };
     let is_silent = |name: &str| nodes.iter().any(|it| it.name == name && it.status.is_none());
     let reports = status::reports(app, &state.config, is_silent).await;
-    let status = status::combine(state, &reports);
+    let status = status::combine(app, state, &reports);
     let not_listening = reports.iter().filter_map(|(node, report)| {
         Some(MeshProblem::NotListening {
             mesh: mesh.name.clone(),
@@ -60,11 +61,21 @@ pub(crate) async fn problems(app: &App, state: &State, nodes: &[NodeReport]) -> 
     Problems { causes, faults, ..Problems::default() }
 }
 
+/// The workloads that take calls. Without a quorum, the registry still lists those that have failed since.
+fn serving<'a>(
+    state: &'a State,
+    status: &'a MeshStatus,
+) -> impl Iterator<Item = &'a Arc<Workload>> {
+    let healthy =
+        status.workloads.iter().filter(|it| it.state == WorkloadState::Healthy && !it.drained);
+    let healthy: BTreeSet<_> = healthy.map(|it| (&it.service, &it.name)).collect();
+    state.mesh.workloads.values().filter(move |it| healthy.contains(&(&it.service, &it.name)))
+}
+
 fn on_standby(state: &State, status: &MeshStatus) -> Vec<MeshProblem> {
     // Whether each pool has only standbys.
     let mut pools = BTreeMap::new();
-    let workloads = state.mesh.workloads.values();
-    for workload in workloads.filter(|it| it.state() == WorkloadState::Healthy && !it.drained) {
+    for workload in serving(state, status) {
         for membership in workload.memberships(&state.config) {
             *pools.entry((membership.service, membership.pool)).or_insert(true) &=
                 workload.registration.standby;
@@ -90,13 +101,8 @@ fn outages(state: &State, status: &MeshStatus) -> Vec<MeshProblem> {
     let config = &state.config;
     let running: BTreeSet<_> =
         status.services.iter().filter(|it| it.running_count > 0).map(|it| &it.name).collect();
-    let healthy =
-        status.workloads.iter().filter(|it| it.state == WorkloadState::Healthy && !it.drained);
-    let healthy: BTreeSet<_> = healthy.map(|it| (&it.service, &it.name)).collect();
-    let workloads =
-        state.mesh.workloads.values().filter(|it| healthy.contains(&(&it.service, &it.name)));
     let served: BTreeSet<_> =
-        workloads.flat_map(|it| it.memberships(config)).map(|it| it.pool).collect();
+        serving(state, status).flat_map(|it| it.memberships(config)).map(|it| it.pool).collect();
     let called: BTreeSet<_> =
         status.edges.iter().filter(|it| running.contains(&it.from)).map(|it| &it.to).collect();
     let (mut problems, mut explained) = (Vec::new(), BTreeSet::new());

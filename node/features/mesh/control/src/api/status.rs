@@ -39,7 +39,7 @@ pub(super) async fn show(call: &Call) -> Answer {
         ca_fingerprint: newest.fingerprint(),
         ca_expires_at_ms: newest.expires_s().saturating_mul(1_000),
         ca_rotation: super::ca::rotation(&snapshot.state, &reports, &authorities),
-        ..combine(&snapshot.state, &reports)
+        ..combine(&call.app, &snapshot.state, &reports)
     };
     // A team sees who calls its services and whom they call, because it needs those names for its rules.
     let sees = |name: &str| {
@@ -85,9 +85,9 @@ pub(super) async fn reports<'a>(
 }
 
 /// The status, without the CA.
-pub(super) fn combine(state: &State, reports: &Reports<'_>) -> MeshStatus {
+pub(super) fn combine(app: &App, state: &State, reports: &Reports<'_>) -> MeshStatus {
     let trust_domain = state.config.mesh().map(|mesh| mesh.spec.trust_domain.clone());
-    let workloads = super::workloads::statuses(state, reports);
+    let workloads = super::workloads::statuses(state, reports, app.store.status().has_quorum);
     let mut counts = BTreeMap::<&str, (usize, usize)>::new();
     for workload in &workloads {
         counts.entry(&workload.service).or_default().1 += usize::from(workload.state.is_running());

@@ -12,8 +12,14 @@ use super::status::Reports;
 const CALLER_MAX_COUNT: usize = 5;
 /// How long a pod that has stopped is listed, in ms.
 const POD_LISTED_MS: u64 = 60_000;
+const WAITING: &str =
+    "it passes its health checks, but cannot join its pool until the cluster has a quorum";
 
-pub(super) fn statuses(state: &State, reports: &Reports<'_>) -> Vec<WorkloadStatus> {
+pub(super) fn statuses(
+    state: &State,
+    reports: &Reports<'_>,
+    has_quorum: bool,
+) -> Vec<WorkloadStatus> {
     let mut connected = BTreeMap::new();
     // By pool and member: the services whose sidecars have ejected it.
     let mut ejections = BTreeMap::<_, BTreeSet<&str>>::new();
@@ -43,14 +49,17 @@ pub(super) fn statuses(state: &State, reports: &Reports<'_>) -> Vec<WorkloadStat
             // The registry keeps a pool's last members, and cannot change without a quorum.
             let is_failing =
                 fault.is_some() || own.is_some_and(|it| it.state == Some(WorkloadState::Unhealthy));
-            let ejected = registration
-                .pool
-                .as_ref()
-                .and_then(|pool| ejections.get(&(pool, &workload.name)))
-                .map(|callers| {
-                    let callers: Vec<_> = callers.iter().copied().take(CALLER_MAX_COUNT).collect();
-                    format!("sidecars of {} have ejected it after failed calls", callers.join(", "))
-                });
+            let is_waiting = !has_quorum
+                && workload.state() != WorkloadState::Healthy
+                && own.is_some_and(|it| it.state == Some(WorkloadState::Healthy));
+            let ejected = workload.memberships(&state.config).find_map(|it| {
+                let callers = ejections.get(&(it.pool, &workload.name))?;
+                let callers: Vec<_> = callers.iter().copied().take(CALLER_MAX_COUNT).collect();
+                let port = it.address.filter(|_| *it.service != workload.service);
+                let port = port.map(|address| format!(" to port {} at {address}", it.service));
+                let (callers, port) = (callers.join(", "), port.unwrap_or_default());
+                Some(format!("sidecars of {callers} have ejected it after failed calls{port}"))
+            });
             let expires_s =
                 sidecar.map_or(registration.certificate_expires_s, |(.., expires_s)| *expires_s);
             WorkloadStatus {
@@ -75,7 +84,8 @@ pub(super) fn statuses(state: &State, reports: &Reports<'_>) -> Vec<WorkloadStat
                 health_reason: fault
                     .map(describe)
                     .or_else(|| own?.health_reason.clone())
-                    .or(ejected),
+                    .or(ejected)
+                    .or_else(|| is_waiting.then(|| WAITING.to_owned())),
                 error: own.and_then(|it| it.error.clone()),
             }
         });

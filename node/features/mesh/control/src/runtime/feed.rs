@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use ballast_mesh::Authorities;
 use ballast_mesh::protocol::{self, FromNode};
 use ballast_model::mesh::{MeshCas, SidecarConfig, Workload};
-use ballast_model::{AdminState, Config, Resource, Sealed, Snapshot};
+use ballast_model::{AdminState, Config, MemberSpec, MeshProtocol, Resource, Sealed, Snapshot};
 use ballast_raft_store::{ClusterKey, Store};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -58,13 +58,18 @@ impl Feed {
         by_service.entry(service.to_owned()).or_insert_with(encode).clone()
     }
 
-    /// Whether no other workload of its pool takes calls.
+    /// Whether no other workload of its pool takes calls. A TCP service's standby does not count, because it is often
+    /// read-only, and connections would stay there.
     pub(super) fn is_last(&self, workload: &Workload) -> bool {
+        let service = self.resolved.mesh_services.get(&workload.service);
+        let is_tcp = service.is_some_and(|it| it.spec.protocol == MeshProtocol::Tcp);
         let pool = workload.registration.pool.as_ref().and_then(|it| self.resolved.pools.get(it));
         pool.is_some_and(|pool| {
-            pool.spec.members.iter().all(|it| {
-                it.admin_state != AdminState::Enabled || it.name.as_ref() == Some(&workload.name)
-            })
+            let is_own = |it: &MemberSpec| it.name.as_ref() == Some(&workload.name);
+            let enabled =
+                || pool.spec.members.iter().filter(|it| it.admin_state == AdminState::Enabled);
+            let priority = enabled().find(|it| is_own(it)).map_or(0, |it| it.priority);
+            enabled().all(|it| is_own(it) || is_tcp && it.priority < priority)
         })
     }
 }

@@ -216,6 +216,24 @@ async fn without_a_quorum_the_status_says_how_to_take_the_canary_out() -> Result
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_step_begins_again_when_the_canary_is_edited() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let mut shop = Shop::start(Cluster::one_node(&lab).await?, |_| {}).await?;
+    shop.roll_out().await?;
+    shop.wait_until(|it| it.state == RolloutState::Running).await?;
+    let count =
+        |it: &Rollout| it.comparison.map(|it| it.stable.request_count + it.canary.request_count);
+    wait_for("a request to be counted", LIMIT, async || {
+        shop.get("a=b").await.is_ok()
+            && shop.cluster.client().rollout("shop").await.is_ok_and(|it| count(&it) > Some(0))
+    })
+    .await?;
+    shop.file["pools"][1]["spec"]["members"][0]["weight"] = 2.into();
+    shop.cluster.apply(&shop.file).await?;
+    shop.wait_until(|it| count(it) == Some(0)).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_promotion_keeps_sessions_and_outlasts_a_routine_apply() -> Result<()> {
     let lab = Lab::loopback()?;
     let mut shop = Shop::start(Cluster::one_node(&lab).await?, |_| {}).await?;

@@ -24,6 +24,8 @@ const SERVED_MIN_COUNT: u64 = 100;
 const WARM_UP_S: u64 = 60;
 /// Added to the limit of the response time, so that differences that no client notices cause no rollback.
 const SLACK_US: f64 = 1_000.0;
+/// This many requests may be waiting for a response at any moment, however fast a pool is.
+const WAITING_SLACK_COUNT: f64 = 5.0;
 
 /// What a pool has served.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
@@ -84,6 +86,20 @@ impl Sample {
         self.duration_s = self.duration_s.max(other.duration_s);
         self.stable = self.stable.combine(&other.stable, u64::saturating_add);
         self.canary = self.canary.combine(&other.canary, u64::saturating_add);
+    }
+
+    /// Whether so many of the canary's requests still wait for a response that they could fail it. A request that hangs
+    /// is counted only when it times out. The arguments are the waiting requests of each pool.
+    pub(crate) fn awaits_responses(
+        &self,
+        settings: &RolloutSettings,
+        [stable, canary]: [u64; 2],
+    ) -> bool {
+        // Little's law gives the usual number.
+        let usual = self.canary.sum_us as f64 / 1e6 / self.duration_s.max(1) as f64;
+        let stable_share = stable as f64 / self.stable.request_count.max(1) as f64;
+        let share = stable_share + settings.max_error_increase_percent / 100.0;
+        canary as f64 > WAITING_SLACK_COUNT + 3.0 * usual + share * self.canary.request_count as f64
     }
 
     /// The evidence. It counts 4xx or 3xx responses as errors if the canary has clearly too many of them.

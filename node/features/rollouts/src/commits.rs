@@ -48,7 +48,7 @@ async fn check(app: &App, change: &ProvisionalChange) {
     let snapshot = app.snapshot();
     let config = &snapshot.state.config;
     let affected = affected(config, change);
-    let mut obstacle = obstacles::find(app, config, change, &affected).await;
+    let (mut obstacle, mut sum) = (None, Sample::default());
     let (history, at_s) = (app.store.history().await, change.at_ms / 1_000);
     let undone = snapshot.state.cluster.undone.iter().filter_map(|undone| {
         let made = history.records().rev().find(|it| it.index == undone.index)?;
@@ -56,16 +56,17 @@ async fn check(app: &App, change: &ProvisionalChange) {
     });
     let before = periods::baseline(at_s, &undone.collect::<Vec<_>>());
     let mut measured = Vec::new();
-    for resource in
-        affected.into_iter().filter(|it| matches!(it.kind, Kind::Site | Kind::VirtualServer))
+    for resource in affected.iter().filter(|it| matches!(it.kind, Kind::Site | Kind::VirtualServer))
     {
         let (periods, has_all_nodes) =
-            periods::read(app, config, &resource, (before.clone(), at_s)).await;
+            periods::read(app, config, resource, (before.clone(), at_s)).await;
         obstacle = obstacle.or((!has_all_nodes).then_some(CheckFailure::SilentNode));
-        let mut edits = change.rollback_edits().iter().filter(|it| it.resource() == resource);
+        let mut edits = change.rollback_edits().iter().filter(|it| it.resource() == *resource);
         let is_narrowed = edits.any(|it| is_narrowed(config, it));
-        measured.push((resource, Periods { is_narrowed, ..periods }));
+        sum.add(&periods.sample());
+        measured.push((resource.clone(), Periods { is_narrowed, ..periods }));
     }
+    let obstacle = obstacles::find(app, config, change, (&affected, &sum)).await.or(obstacle);
     let is_last = app.store.confirmable_for(change.index).is_some_and(|it| it <= LAST_CHECK);
     let index = change.index;
     let (body, note) = match judge(&measured, change.confirm_within_ms / 1_000, obstacle) {

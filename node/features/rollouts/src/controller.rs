@@ -78,6 +78,11 @@ fn next(rollout: &Rollout, report: &Report) -> Option<(Rollout, &'static str)> {
         _ if report.is_down => Some((rolled_back, "the canary had no available member")),
         Verdict::TooManyErrors => Some((rolled_back, "the canary had too many errors")),
         Verdict::TooSlow => Some((rolled_back, "the canary was too slow")),
+        Verdict::Pass
+            if report.sample.awaits_responses(&rollout.settings, report.waiting_counts) =>
+        {
+            None
+        }
         Verdict::Pass if rollout.state == RolloutState::Running && report.is_ready => {
             Some((next.advanced(), "the canary was within its limits"))
         }

@@ -6,17 +6,20 @@ use ballast_api::context::app::App;
 use ballast_api::peers::reports::reports;
 use ballast_model::check::CheckFailure;
 use ballast_model::plan::needs;
+use ballast_model::spec::site::rollout::RolloutSettings;
 use ballast_model::status::NodeStatus;
 use ballast_model::{AdminState, Config, Kind, Plan, ProvisionalChange, ResourceRef};
 
-use crate::windows::is_abandoned;
+use crate::analysis::Sample;
+use crate::windows::{is_abandoned, waiting_count};
 
-/// Why healthy traffic would not show that the change is harmless. `affected` has its resources and all that use them.
+/// Why healthy traffic would not show that the change is harmless. `affected` has its resources and all that use them,
+/// and `sample` their traffic.
 pub(crate) async fn find(
     app: &App,
     config: &Config,
     change: &ProvisionalChange,
-    affected: &BTreeSet<ResourceRef>,
+    (affected, sample): (&BTreeSet<ResourceRef>, &Sample),
 ) -> Option<CheckFailure> {
     if affected.iter().any(|it| matches!(it.kind, Kind::Mesh | Kind::MeshService)) {
         // Calls between sidecars are not in the metrics history.
@@ -46,8 +49,31 @@ pub(crate) async fn find(
             return Some(CheckFailure::Discovery);
         }
         let is_down = nodes().any(|it| is_down_or_failing(&pool.name, it));
-        (is_down && needed.iter().any(|it| it.1 == pool.name)).then_some(CheckFailure::Unavailable)
+        if is_down && needed.iter().any(|it| it.1 == pool.name) {
+            return Some(CheckFailure::Unavailable);
+        }
+        let members = nodes().flat_map(|it| &it.members).filter(|it| it.pool == pool.name);
+        (sample.awaits_responses(&RolloutSettings::new(""), [0, members.map(waiting_count).sum()])
+            && has_only_sampled_requests(config, &pool.name, affected))
+        .then_some(CheckFailure::Inconclusive)
     })
+}
+
+/// Whether all that use the pool directly are affected, and send it HTTP requests.
+fn has_only_sampled_requests(
+    config: &Config,
+    pool: &str,
+    affected: &BTreeSet<ResourceRef>,
+) -> bool {
+    let mut is_sampled = true;
+    config.visit_references(|kind, name, reference| {
+        if reference.target.kind == Kind::Pool && reference.target.name == pool {
+            let server = config.virtual_servers.get(name).filter(|_| kind == Kind::VirtualServer);
+            is_sampled &= server.is_none_or(|it| it.spec.protocol.is_http())
+                && affected.contains(&ResourceRef { kind, name: name.to_owned() });
+        }
+    });
+    is_sampled
 }
 
 /// A monitor with a long interval can take longer to mark its members down than the check lasts.

@@ -2,7 +2,7 @@
 //!
 //! Invariant: a node counts both pools over the same period. The leader keeps no counts, so a new leader loses none.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -13,7 +13,8 @@ use ballast_balance::PoolMap;
 use ballast_clock::now_ms;
 use ballast_model::discovery::DiscoveryStatus;
 use ballast_model::spec::site::rollout::Rollout;
-use ballast_model::{Config, NodeRole, PoolSpec};
+use ballast_model::status::MemberStatus;
+use ballast_model::{AdminState, Config, NodeRole, PoolSpec};
 use ballast_telemetry::{CounterRegistry, FailureReason};
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
@@ -42,6 +43,8 @@ struct Window {
     /// The name of each pool, and its counts when the window was opened.
     stable: (String, Counts),
     canary: (String, Counts),
+    /// The revision of the canary's pool, and its enabled members, when the window was opened.
+    version: (u64, BTreeSet<String>),
 }
 
 /// What one node, or all of them, have seen of a step.
@@ -56,6 +59,9 @@ pub(crate) struct Report {
     /// Whether only the canary has one, so that a rollback would take the site down.
     #[serde(default)]
     pub(crate) is_stable_down: bool,
+    /// The requests that wait for a response from the stable pool, and from the canary.
+    #[serde(default)]
+    pub(crate) waiting_counts: [u64; 2],
 }
 
 impl Windows {
@@ -63,14 +69,24 @@ impl Windows {
         Self { counters, pools, discovery, open: Mutex::default() }
     }
 
-    /// Opens a window for each step that has begun, and closes the others.
+    /// Opens a window for each step that has begun, and closes the others. A canary that is edited, or whose members are all
+    /// replaced, may run another version, so it gets a new window.
     pub(crate) fn follow(&self, config: &Config) {
         let mut open = self.lock();
         let mut previous = std::mem::take(&mut *open);
         for (site, rollout) in rollouts(config).filter(|(_, it)| it.state.is_active()) {
             let step = step(site, rollout);
             let start = |pool: &String| (pool.clone(), self.counts(pool));
-            let window = previous.remove(&step).unwrap_or_else(|| Window {
+            let pool = &rollout.settings.pool;
+            let revision = config.pools.get(pool).map_or(0, |it| it.revision);
+            let enabled =
+                self.members(pool).into_iter().filter(|it| it.admin_state == AdminState::Enabled);
+            let members: BTreeSet<_> = enabled.map(|it| it.member).collect();
+            let is_same = |Window { version: (first_revision, first), .. }: &Window| {
+                *first_revision == revision && (members.is_empty() || !members.is_disjoint(first))
+            };
+            let window = previous.remove(&step).filter(is_same).unwrap_or_else(|| Window {
+                version: (revision, members),
                 opened_at: Instant::now(),
                 stable: start(&rollout.stable_pool),
                 canary: start(&rollout.settings.pool),
@@ -82,7 +98,7 @@ impl Windows {
     /// None if this node has not seen the step begin.
     fn report(&self, step: &Step) -> Option<Report> {
         let open = self.lock();
-        let Window { opened_at, stable, canary } = open.get(step)?;
+        let Window { opened_at, stable, canary, .. } = open.get(step)?;
         let since = |(pool, start): &(String, Counts)| {
             self.counts(pool).combine(start, u64::saturating_sub)
         };
@@ -99,7 +115,13 @@ impl Windows {
             is_ready,
             is_down: !is_ready && serves(&stable.0),
             is_stable_down: is_ready && !serves(&stable.0),
+            waiting_counts: [stable, canary]
+                .map(|it| self.members(&it.0).iter().map(waiting_count).sum()),
         })
+    }
+
+    fn members(&self, pool: &str) -> Vec<MemberStatus> {
+        self.pools.borrow().get(pool).map(|it| it.statuses(now_ms()).collect()).unwrap_or_default()
     }
 
     fn counts(&self, pool: &str) -> Counts {
@@ -120,6 +142,12 @@ impl Windows {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<Step, Window>> {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// The member's requests in flight, without the streams whose response has begun.
+pub(crate) fn waiting_count(member: &MemberStatus) -> u64 {
+    let ended_count = member.responses.count.saturating_add(member.failures_total);
+    member.in_flight.min(member.requests_total.saturating_sub(ended_count))
 }
 
 /// Whether the pool has only members that were kept after their source stopped listing them as healthy.
@@ -148,6 +176,8 @@ pub(crate) async fn gather(app: &App, site: &Site, rollout: &Rollout) -> Option<
     reports.into_iter().flatten().reduce(|mut all, other| {
         all.sample.add(&other.sample);
         all.is_ready &= other.is_ready;
+        all.waiting_counts =
+            [0, 1].map(|i| all.waiting_counts[i].saturating_add(other.waiting_counts[i]));
         all.is_down |= other.is_down;
         all.is_stable_down |= other.is_stable_down;
         all

@@ -125,3 +125,21 @@ fn a_canary_may_be_slower_than_a_pool_that_fails_fast() {
     let canary = Service { median_us: 7.0 * STEADY.median_us, ..STEADY };
     assert_eq!(roll_out(stable, canary, 100, 1), Verdict::Pass);
 }
+
+#[test]
+fn requests_that_hang_delay_the_decision_but_the_usual_ones_in_flight_do_not() {
+    let counts = |average_us: u64| Counts {
+        request_count: 400,
+        sum_us: 400 * average_us,
+        ..Counts::default()
+    };
+    let awaits = |average_us, waiting_counts| {
+        let sample =
+            Sample { duration_s: 30, stable: counts(average_us), canary: counts(average_us) };
+        sample.awaits_responses(&RolloutSettings::new("v2"), waiting_counts)
+    };
+    assert!(awaits(20_000, [0, 130]));
+    assert!(
+        !awaits(20_000, [0, 3]) && !awaits(20_000, [130, 130]) && !awaits(10_000_000, [0, 130])
+    );
+}

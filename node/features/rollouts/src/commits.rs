@@ -47,19 +47,21 @@ pub(crate) async fn run(app: &App) {
 async fn check(app: &App, change: &ProvisionalChange) {
     let snapshot = app.snapshot();
     let config = &snapshot.state.config;
-    let affected = affected(config, change);
+    let affected = affected_by(config, change.touched().collect());
     let (mut obstacle, mut sum) = (None, Sample::default());
     let (history, at_s) = (app.store.history().await, change.at_ms / 1_000);
     let undone = snapshot.state.cluster.undone.iter().filter_map(|undone| {
         let made = history.records().rev().find(|it| it.index == undone.index)?;
-        Some(made.at_ms / 1_000..undone.undone_at_ms / 1_000)
+        let resources = made.changed.iter().map(|it| it.resource.clone()).collect();
+        Some((made.at_ms / 1_000..undone.undone_at_ms / 1_000, affected_by(config, resources)))
     });
-    let before = periods::baseline(at_s, &undone.collect::<Vec<_>>());
+    let undone: Vec<_> = undone.collect();
     let mut measured = Vec::new();
     for resource in affected.iter().filter(|it| matches!(it.kind, Kind::Site | Kind::VirtualServer))
     {
-        let (periods, has_all_nodes) =
-            periods::read(app, config, resource, (before.clone(), at_s)).await;
+        let own = undone.iter().filter(|it| it.1.contains(resource)).map(|it| it.0.clone());
+        let before = periods::baseline(at_s, &own.collect::<Vec<_>>());
+        let (periods, has_all_nodes) = periods::read(app, config, resource, (before, at_s)).await;
         obstacle = obstacle.or((!has_all_nodes).then_some(CheckFailure::SilentNode));
         let mut edits = change.rollback_edits().iter().filter(|it| it.resource() == *resource);
         let is_narrowed = edits.any(|it| is_narrowed(config, it));
@@ -113,7 +115,7 @@ fn is_narrowed(config: &Config, edit: &Edit) -> bool {
 }
 
 /// The resources of a change, and all that use them. A change to the cluster's network affects every virtual server.
-fn affected(config: &Config, change: &ProvisionalChange) -> BTreeSet<ResourceRef> {
+fn affected_by(config: &Config, mut open: Vec<ResourceRef>) -> BTreeSet<ResourceRef> {
     let mut users = BTreeMap::<_, Vec<_>>::new();
     config.visit_references(|kind, name, reference| {
         users
@@ -121,7 +123,7 @@ fn affected(config: &Config, change: &ProvisionalChange) -> BTreeSet<ResourceRef
             .or_default()
             .push(ResourceRef { kind, name: name.to_owned() });
     });
-    let (mut open, mut found): (Vec<_>, _) = (change.touched().collect(), BTreeSet::new());
+    let mut found = BTreeSet::new();
     let affects_all = |kind: Kind| {
         kind == Kind::TrafficGroup || !kind.is_for_teams() && kind != Kind::DiscoverySource
     };

@@ -13,6 +13,9 @@ use ballast_model::{AdminState, Config, Kind, Plan, ProvisionalChange, ResourceR
 use crate::analysis::Sample;
 use crate::windows::{is_abandoned, waiting_count};
 
+/// A member counts as failing after this many failed requests in a row.
+const FAILURE_MIN_COUNT: u64 = 3;
+
 /// Why healthy traffic would not show that the change is harmless. `affected` has its resources and all that use them,
 /// and `sample` their traffic.
 pub(crate) async fn find(
@@ -76,13 +79,15 @@ fn has_only_sampled_requests(
     is_sampled
 }
 
-/// A monitor with a long interval can take longer to mark its members down than the check lasts.
+/// A monitor with a long interval can take longer to mark its members down than the check lasts. The failures of a quiet
+/// route hardly show in its site's error rate.
 fn is_down_or_failing(pool: &str, node: &NodeStatus) -> bool {
     let enabled =
         node.members.iter().filter(|it| it.pool == pool && it.admin_state == AdminState::Enabled);
     let mut enabled = enabled.peekable();
     node.pool_outages.iter().any(|it| it.pool == pool)
-        || enabled.peek().is_some() && enabled.all(|it| it.diagnostic.is_some())
+        || enabled.peek().is_some()
+            && enabled.all(|it| it.diagnostic.is_some() || it.failures_in_row >= FAILURE_MIN_COUNT)
 }
 
 /// Each affected site or virtual server with each pool that it sends requests to.

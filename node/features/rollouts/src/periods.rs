@@ -16,6 +16,8 @@ use crate::analysis::{Counts, Sample};
 
 /// The length of the period before the change.
 const BEFORE_S: u64 = 5 * 60;
+/// The latest period of at least this length is preferred to an earlier, longer one.
+const RECENT_MIN_S: u64 = 60;
 /// How far back that period is looked for.
 const SEARCH_S: u64 = 30 * 60;
 /// Of the time after the change, at most the latest hour is read.
@@ -83,8 +85,8 @@ impl Periods {
     }
 }
 
-/// The period to compare with: the longest one before `at_s`, up to [`BEFORE_S`], in which no change was in effect that has
-/// been rolled back. Of several, the latest. `undone` has the times of those changes.
+/// The period to compare with: the latest one before `at_s`, up to [`BEFORE_S`] long, in which no change was in effect that has
+/// been rolled back. If all are shorter than [`RECENT_MIN_S`], the longest. `undone` has the times of those changes.
 pub(crate) fn baseline(at_s: u64, undone: &[Range<u64>]) -> Range<u64> {
     let step_s = u64::from(SAMPLE_INTERVAL_S);
     // The step in which a change was made or rolled back belongs to no period.
@@ -99,7 +101,7 @@ pub(crate) fn baseline(at_s: u64, undone: &[Range<u64>]) -> Range<u64> {
             earlier.map(|it| floor(it.end) + step_s).fold(end.saturating_sub(BEFORE_S), u64::max);
         start.min(end)..end
     });
-    periods.max_by_key(|it| (it.end - it.start, it.end)).unwrap_or_default()
+    periods.max_by_key(|it| ((it.end - it.start).min(RECENT_MIN_S), it.end)).unwrap_or_default()
 }
 
 /// The periods `before` a change at `at_s` and after it, and whether every traffic node has reported.
@@ -116,10 +118,12 @@ pub(crate) async fn read(
         is_site || config.virtual_servers.get(&key).is_none_or(|it| it.spec.protocol.is_http());
     // The step in which the change was made belongs to neither period.
     let edge_s = at_s - at_s % step_s;
+    let is_adjacent = before.end == edge_s;
     let after = (edge_s + step_s).max(now_s.saturating_sub(AFTER_MAX_S))..now_s;
     let [before, after] = [before, after].map(|range| columns(app, config, &key, range));
     let ((before, has_all), (after, still_has_all)) = tokio::join!(before, after);
-    let (before, after) = (without_incidents(&before, is_http), add_up(&after, is_http, |_| true));
+    let (before, after) =
+        (without_incidents(&before, is_http, is_adjacent), add_up(&after, is_http, |_| true));
     (
         Periods { before, after, duration_s: now_s.saturating_sub(at_s), is_narrowed: false },
         has_all && still_has_all,
@@ -141,21 +145,24 @@ async fn columns(app: &App, config: &Config, key: &str, range: Range<u64>) -> (C
 }
 
 /// Adds up a period without the incidents that have ended in it, whose errors would excuse those of the change.
-fn without_incidents(columns: &Columns, is_http: bool) -> Period {
+/// `is_adjacent` says whether the change followed the period at once.
+fn without_incidents(columns: &Columns, is_http: bool, is_adjacent: bool) -> Period {
     let whole = add_up(columns, is_http, |_| true);
     if whole.counts.error_count == 0 {
         return whole;
     }
     let steps = 0..columns.get(names::KNOWN_S).map_or(0, <[u64]>::len);
     let steps = steps.map(|step| add_up(columns, is_http, |it| it == step).counts);
-    let incidents =
-        incidents(&steps.map(|it| (it.request_count, it.error_count)).collect::<Vec<_>>());
+    let incidents = incidents(
+        &steps.map(|it| (it.request_count, it.error_count)).collect::<Vec<_>>(),
+        is_adjacent,
+    );
     add_up(columns, is_http, |it| !incidents.contains(&it))
 }
 
-/// The steps with clearly more errors than the best one, given the requests and errors of each. Empty if the latest is
-/// among them, because a change that only lessens an incident must not be rolled back.
-fn incidents(steps: &[(u64, u64)]) -> Vec<usize> {
+/// The steps with clearly more errors than the best one, given the requests and errors of each. Empty if the incident
+/// lasted until the change, because a change that only lessens it must not be rolled back.
+fn incidents(steps: &[(u64, u64)], is_adjacent: bool) -> Vec<usize> {
     let busy = || steps.iter().enumerate().filter(|it| it.1.0 >= STEP_MIN_COUNT);
     let best = busy().map(|(_, it)| it.1 as f64 / it.0 as f64).fold(1.0, f64::min);
     let is_incident = |&(requests, errors): &(u64, u64)| {
@@ -163,7 +170,7 @@ fn incidents(steps: &[(u64, u64)]) -> Vec<usize> {
         errors as f64
             > (best + INCIDENT_MIN_SHARE) * requests as f64 + 1.5 * (requests as f64).sqrt()
     };
-    if steps.iter().rfind(|it| it.0 > 0).is_some_and(is_incident) {
+    if is_adjacent && steps.iter().rfind(|it| it.0 > 0).is_some_and(is_incident) {
         return Vec::new();
     }
     (0..steps.len()).filter(|it| is_incident(&steps[*it])).collect()
@@ -215,16 +222,18 @@ mod tests {
     #[test]
     fn the_baseline_leaves_out_an_incident_only_if_it_has_ended() {
         let (good, bad) = ((200, 1), (200, 120));
-        assert_eq!(incidents(&[good, bad, bad, good]), [1, 2]);
-        assert!(incidents(&[good, bad, bad, (0, 0)]).is_empty());
-        assert!(incidents(&[(200, 90), bad, (200, 100)]).is_empty());
-        assert!(incidents(&[(2, 0), (2, 2), (2, 0)]).is_empty());
+        assert_eq!(incidents(&[good, bad, bad, good], true), [1, 2]);
+        assert!(incidents(&[good, bad, bad, (0, 0)], true).is_empty());
+        assert_eq!(incidents(&[good, bad, bad], false), [1, 2]);
+        assert!(incidents(&[(200, 90), bad, (200, 100)], true).is_empty());
+        assert!(incidents(&[(2, 0), (2, 2), (2, 0)], true).is_empty());
     }
 
     #[test]
     fn the_baseline_leaves_out_changes_that_were_rolled_back() {
         assert_eq!(baseline(9_000, &[]), 8_700..9_000);
         assert_eq!(baseline(9_000, &[8_000..8_100, 8_200..8_300]), 8_700..9_000);
-        assert_eq!(baseline(9_000, &[8_700..8_800, 8_900..8_960]), 8_400..8_700);
+        assert_eq!(baseline(9_000, &[8_700..8_800, 8_900..8_960]), 8_810..8_900);
+        assert_eq!(baseline(9_000, &[8_700..8_880, 8_900..8_960]), 8_400..8_700);
     }
 }

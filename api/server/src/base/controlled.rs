@@ -8,7 +8,7 @@ use std::sync::Arc;
 use ballast_model::plan::{Plan, PlanAction, Warning};
 use ballast_model::spec::discovery_source;
 use ballast_model::spec::site::certificate_name;
-use ballast_model::{AnyDraft, Config, Edit, EditAction, Kind, Message, message};
+use ballast_model::{AnyDraft, Config, Edit, EditAction, Kind, Message, Spec, message};
 
 use crate::base::failure::{Answer, Failure};
 
@@ -70,6 +70,17 @@ pub(crate) fn exported(config: &Config) -> Config {
     for site in from_labels.filter(|it| discovery_source::is_edited(&it.name, &it.spec)) {
         exported.sites = exported.sites.with(Arc::clone(site));
         if let Some(pool) = config.pools.get(&site.name) {
+            exported.pools = exported.pools.with(Arc::clone(pool));
+        }
+    }
+    // A rollout can move a site to a pool from labels.
+    let sites = exported.sites.iter().take_while(|_| !config.discovery_sources.is_empty());
+    let used: Vec<_> = sites
+        .flat_map(|it| it.spec.references())
+        .filter(|it| it.target.kind == Kind::Pool)
+        .collect();
+    for pool in used.iter().filter_map(|it| config.pools.get(&it.target.name)) {
+        if pool.labels.get(LABEL).is_some_and(|it| it == discovery_source::CONTROLLER) {
             exported.pools = exported.pools.with(Arc::clone(pool));
         }
     }

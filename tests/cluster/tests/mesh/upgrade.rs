@@ -222,3 +222,53 @@ async fn upgrading_http_sidecars_loses_no_request_and_keeps_a_drain() -> Result<
     ensure!(status_of(&shop.orders_url(&shop.web[1], "/"), &[]).await? == "200");
     ensure_no_loss(load).await
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_old_process_closes_its_idle_connections_to_the_application() -> Result<()> {
+    let shop = Shop::on_one_node().await?;
+    let pool =
+        serde_json::json!({ "name": "web", "spec": { "idle_connection_timeout_ms": 600_000 } });
+    shop.cluster.apply(&serde_json::json!({ "pools": [pool] })).await?;
+    let (sender, open_count) = watch::channel(0);
+    let app = super::serve(move |mut stream| {
+        let sender = sender.clone();
+        async move {
+            let mut request = [0; 4_096];
+            ensure!(stream.read(&mut request).await? > 0, "a health check");
+            sender.send_modify(|it| *it += 1);
+            stream.write_all(b"HTTP/1.1 204 No Content\r\n\r\n").await?;
+            let _closed = stream.read(&mut request).await;
+            sender.send_modify(|it| *it -= 1);
+            Ok(())
+        }
+    });
+    let host = shop.lab.host("web-3", 27)?;
+    let mut sidecar = Sidecar::start(&shop.cluster, &host, "web", Some(app.await?)).await?;
+    super::wait_for_status(&shop.url("/"), &[], "204").await?;
+    let _held = super::connect_to_db(sidecar.local(shop.ports.db)).await?;
+    ensure!(*open_count.borrow() == 1);
+    sidecar.upgrade(LIMIT).await?;
+    wait_for("the idle connection to close", LIMIT, async || *open_count.borrow() == 0).await?;
+    ensure!(sidecar.process_count() == 2);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn two_primaries_in_one_pool_are_reported() -> Result<()> {
+    let db = Database::start().await?;
+    let monitor = serde_json::json!({ "type": "postgresql", "postgresql": { "user": "bench", "role": "primary" } });
+    let file = serde_json::json!({
+        "monitors": [{ "name": "primary", "spec": monitor }],
+        "pools": [{ "name": "db", "spec": { "monitors": ["primary"] } }],
+    });
+    db.cluster.apply(&file).await?;
+    let host = db.lab.host("db-2", 27)?;
+    let server = Postgres::start(&host, "SELECT 1").await?;
+    let app = (Ipv4Addr::LOCALHOST, server.port()).into();
+    let _second = Sidecar::start(&db.cluster, &host, "db", Some(app)).await?;
+    let is_reported =
+        |it: &ClusterStatus| it.problems.iter().any(|it| it.contains("are primaries"));
+    db.cluster.wait_for_status("the second primary", LIMIT, is_reported).await?;
+    db.cluster.client().drain_workload("db", "db-1", false).await?;
+    db.cluster.wait_for_status("one primary", LIMIT, |it| !is_reported(it)).await.map(drop)
+}

@@ -22,6 +22,8 @@ use crate::command::Arguments;
 
 /// A timeout that does not expire in practice. TCP keepalive detects dead peers instead.
 pub(super) const NEVER_MS: u64 = 365 * 86_400_000;
+/// How long an old process keeps idle connections to the application, where each may occupy a thread.
+const OLD_IDLE_MS: u64 = 100;
 const KEEP_ALIVE_S: u32 = 5;
 
 /// Whether the call's local port is the application's. Opening it would pass inbound calls on under this identity.
@@ -31,8 +33,13 @@ pub(super) fn takes_application_port(arguments: &Arguments, call: &MeshCall) -> 
     inbound::all(arguments).any(|it| it.application.port() == call.port && is_local(it.application))
 }
 
-/// The configuration for the data plane and the prober.
-pub(super) fn config(arguments: &Arguments, received: &SidecarConfig, phase: Phase) -> Config {
+/// The configuration for the data plane and the prober. `is_old` says whether a new process has taken over.
+pub(super) fn config(
+    arguments: &Arguments,
+    received: &SidecarConfig,
+    phase: Phase,
+    is_old: bool,
+) -> Config {
     let mut config = received.resources.clone();
     for call in
         received.service.calls.iter().filter(|call| !takes_application_port(arguments, call))
@@ -51,7 +58,7 @@ pub(super) fn config(arguments: &Arguments, received: &SidecarConfig, phase: Pha
     }
     for port in inbound::all(arguments) {
         let Ok((service, pool)) = port.resolve(received) else { continue };
-        add_application(&mut config, port, pool);
+        add_application(&mut config, port, pool, is_old);
         put(
             &mut config.virtual_servers,
             &port.virtual_server(),
@@ -61,7 +68,7 @@ pub(super) fn config(arguments: &Arguments, received: &SidecarConfig, phase: Pha
     config
 }
 
-fn add_application(config: &mut Config, port: Inbound<'_>, pool: &ApplicationPool) {
+fn add_application(config: &mut Config, port: Inbound<'_>, pool: &ApplicationPool, is_old: bool) {
     let mut monitors = pool.monitors.clone();
     if monitors.is_empty() {
         let monitor = MonitorSpec {
@@ -78,7 +85,11 @@ fn add_application(config: &mut Config, port: Inbound<'_>, pool: &ApplicationPoo
         members: vec![MemberSpec::new(port.application)],
         monitors,
         protocol: pool.protocol,
-        idle_connection_timeout_ms: pool.idle_connection_timeout_ms,
+        idle_connection_timeout_ms: if is_old {
+            OLD_IDLE_MS
+        } else {
+            pool.idle_connection_timeout_ms
+        },
         ..PoolSpec::default()
     };
     put(&mut config.pools, &port.local_pool(), spec);

@@ -102,6 +102,7 @@ pub(super) async fn linger(
     current: &Channel,
     signals: &mut Signals,
 ) {
+    proxy.become_old(sidecar).await;
     let stopped = async {
         next_stop(signals, proxy).await;
         let _late = timeout(sidecar.arguments.drain_timeout(), next_stop(signals, proxy)).await;

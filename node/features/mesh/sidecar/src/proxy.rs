@@ -62,6 +62,8 @@ pub(super) struct Proxy {
     access_log: AccessLog,
     /// Counts the configurations that were applied.
     index: Cell<u64>,
+    /// Whether a new process has taken over.
+    is_old: Cell<bool>,
     failures: RefCell<Failures>,
 }
 
@@ -105,6 +107,7 @@ impl Proxy {
             counters,
             access_log,
             index: Cell::new(0),
+            is_old: Cell::new(false),
             failures: RefCell::default(),
         })
     }
@@ -127,7 +130,7 @@ impl Proxy {
             self.plane.cut_callers(cut_off).await;
         }
         let index = self.index.get() + 1;
-        let config = local::config(&sidecar.arguments, config, phase);
+        let config = local::config(&sidecar.arguments, config, phase, self.is_old.get());
         let snapshot = Arc::new(Snapshot { index, state: State { config, ..State::default() } });
         self.plane.apply(Arc::clone(&snapshot));
         // An error means that the plane has ended.
@@ -163,6 +166,13 @@ impl Proxy {
         self.plane.leave_to_successor().await;
         self.prober.shutdown().await;
         self.plane.drain(Duration::from_millis(local::NEVER_MS)).await;
+    }
+
+    /// Applies the configuration again, with the settings of an old process.
+    pub(super) async fn become_old(&self, sidecar: &Sidecar) {
+        self.is_old.set(true);
+        let (received, phase) = (sidecar.received.borrow().clone(), *sidecar.phase.borrow());
+        self.apply(sidecar, &received, phase).await;
     }
 
     /// Why a part of the configuration is not applied.

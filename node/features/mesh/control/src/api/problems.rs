@@ -11,7 +11,9 @@ use ballast_model::diagnostic::MeshProblem;
 use ballast_model::mesh::{MeshStatus, Workload, WorkloadState, WorkloadStatus};
 use ballast_model::spec::mesh_service::is_ingress;
 use ballast_model::status::NodeReport;
-use ballast_model::{Action, Config, Diagnostic, MeshProtocol, MeshServiceSpec, State};
+use ballast_model::{
+    Action, Config, Diagnostic, MeshProtocol, MeshServiceSpec, ReplicationRole, State,
+};
 
 use super::status::{self, Reports};
 
@@ -54,6 +56,7 @@ pub(crate) async fn problems(app: &App, state: &State, nodes: &[NodeReport]) -> 
     let faults = not_listening
         .chain(of_cas)
         .chain(on_standby(state, &status))
+        .chain(second_primaries(state, &status))
         .chain(of_workloads(&status, &replicas(state, &reports)))
         .collect();
     let [causes, faults] = [outages(state, &status), faults]
@@ -84,7 +87,14 @@ fn on_standby(state: &State, status: &MeshStatus) -> Vec<MeshProblem> {
     let connected = status.workloads.iter().filter(|it| it.standby).filter_map(|it| {
         let is_tcp =
             state.config.mesh_services.get(&it.service)?.spec.protocol == MeshProtocol::Tcp;
-        let is_replaced = !pools.get(&(&it.service, it.pool.as_ref()?))?;
+        // A workload that callers have ejected is still healthy in the registry.
+        let is_replaced = status.workloads.iter().any(|other| {
+            other.pool == it.pool
+                && !other.standby
+                && !other.drained
+                && other.state == WorkloadState::Healthy
+                && other.health_reason.is_none()
+        });
         Some(MeshProblem::StandbyConnected {
             service: it.service.clone(),
             workload: it.name.clone(),
@@ -95,6 +105,29 @@ fn on_standby(state: &State, status: &MeshStatus) -> Vec<MeshProblem> {
         MeshProblem::StandbyServing { service: (*service).clone(), pool: (*pool).clone() }
     });
     serving.chain(connected).collect()
+}
+
+/// Workloads of a pool that follows a PostgreSQL primary, if more than one of them is a primary.
+fn second_primaries(state: &State, status: &MeshStatus) -> Vec<MeshProblem> {
+    let wants_primary = |pool: &String| {
+        let names = state.config.pools.get(pool).into_iter().flat_map(|it| &it.spec.monitors);
+        let mut probes =
+            names.filter_map(|it| state.config.monitors.get(it)?.spec.postgresql.as_ref());
+        probes.any(|it| it.role == ReplicationRole::Primary)
+    };
+    let mut first = BTreeMap::new();
+    let problems = serving(state, status).filter_map(|workload| {
+        let pool = workload.registration.pool.as_ref().filter(|it| wants_primary(it))?;
+        let other = *first.entry(pool).or_insert(&workload.name);
+        (*other != workload.name).then(|| MeshProblem::WorkloadUnhealthy {
+            service: workload.service.clone(),
+            workload: workload.name.clone(),
+            reason: format!(
+                "both it and {other} are primaries and can get writes; drain the old primary"
+            ),
+        })
+    });
+    problems.collect()
 }
 
 fn outages(state: &State, status: &MeshStatus) -> Vec<MeshProblem> {

@@ -346,11 +346,11 @@ async fn labels_create_a_site_within_the_allowed_domains() -> Result<()> {
     wait_for("the domain to move", LIMIT, async || client.get::<SiteSpec>("blog").await.is_ok())
         .await?;
     ensure!(client.get::<SiteSpec>("shop").await.is_err(), "the site has outlived its container");
-    ensure!(!pair.ctl("export").await?.contains("service: blog"));
+    ensure!(!pair.ctl("export -o yaml").await?.contains("service: blog"));
     let site = json!({ "domains": ["own.example"], "virtual_servers": ["http"], "pool": "blog" });
     pair.cluster.apply(&json!({ "sites": [{ "name": "own", "spec": site }] })).await?;
     ensure!(
-        pair.ctl("export").await?.contains("service: blog"),
+        pair.ctl("export -o yaml").await?.contains("service: blog"),
         "the export lacks the site's pool"
     );
     Ok(())

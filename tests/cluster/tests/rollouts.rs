@@ -390,6 +390,36 @@ async fn a_checked_commit_confirms_itself_or_is_rolled_back_with_the_evidence() 
     Ok(())
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_check_rolls_back_a_quiet_route_whose_requests_all_fail() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let mut shop =
+        Shop::start(Cluster::one_node(&lab).await?, |it| it.failure_percent = 100.0).await?;
+    let load = shop.load(0);
+    // Enough for the other requests to outweigh the route's.
+    wait_for("traffic before the change", LIMIT, async || load.count() > 3_500).await?;
+    let route = json!({ "name": "beta", "when": { "path": { "prefix": "/pay" } }, "action": { "pool": "v2" } });
+    shop.file["sites"][0]["spec"]["routes"] = json!([route]);
+    let mut options = ballast_client::ApplyOptions::default();
+    (options.confirm_within_ms, options.write.auto_confirm) = (Some(60_000), true);
+    shop.cluster.client().apply_with(&shop.file, &options).await?;
+    let mut sent_count = 0;
+    wait_for("the rollback", LIMIT, async || {
+        if load.count() / 500 > sent_count {
+            sent_count = load.count() / 500;
+            if let Ok(mut stream) =
+                TcpStream::connect(shop.cluster.nodes[0].host().socket(shop.port)).await
+            {
+                let _sent = stream.write_all(b"GET /pay HTTP/1.0\r\nHost: shop.test\r\n\r\n").await;
+                let _read = stream.read_to_end(&mut Vec::new()).await;
+            }
+        }
+        let problems = shop.cluster.status().await.map(|it| it.problems).unwrap_or_default();
+        problems.iter().any(|it| it.contains("rolled back, because it sends requests"))
+    })
+    .await
+}
+
 /// Waits for the rollback of a checked change during which no request fails.
 async fn expect_rollback_for_pool(change: impl FnOnce(&mut Value)) -> Result<()> {
     let lab = Lab::loopback()?;

@@ -85,9 +85,13 @@ fn is_down_or_failing(pool: &str, node: &NodeStatus) -> bool {
     let enabled =
         node.members.iter().filter(|it| it.pool == pool && it.admin_state == AdminState::Enabled);
     let mut enabled = enabled.peekable();
+    // A node that gets no more traffic keeps its old counts.
+    let is_recent = node.pools.iter().any(|it| it.name == pool && it.recent.failed_count > 0);
     node.pool_outages.iter().any(|it| it.pool == pool)
         || enabled.peek().is_some()
-            && enabled.all(|it| it.diagnostic.is_some() || it.failures_in_row >= FAILURE_MIN_COUNT)
+            && enabled.all(|it| {
+                it.diagnostic.is_some() || is_recent && it.failures_in_row >= FAILURE_MIN_COUNT
+            })
 }
 
 /// Each affected site or virtual server with each pool that it sends requests to.

@@ -216,6 +216,22 @@ async fn without_a_quorum_the_status_says_how_to_take_the_canary_out() -> Result
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_canary_without_members_is_an_outage_for_a_route_that_uses_it() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let mut shop = Shop::start(Cluster::one_node(&lab).await?, |_| {}).await?;
+    let route = json!({ "name": "beta", "when": { "path": { "prefix": "/beta" } }, "action": { "pool": "v2" } });
+    shop.file["sites"][0]["spec"]["routes"] = json!([route]);
+    shop.file["pools"][1]["spec"]["members"] = json!([]);
+    shop.cluster.apply(&shop.file).await?;
+    shop.roll_out().await?;
+    let is_reported =
+        |it: &ClusterStatus| it.diagnostics.iter().any(|it| it.code == "site_unserved");
+    shop.cluster.wait_for_status("the route's outage", LIMIT, is_reported).await?;
+    ensure!(shop.cluster.client().rollout("shop").await?.state.is_active());
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_step_begins_again_when_the_canary_is_edited() -> Result<()> {
     let lab = Lab::loopback()?;
     let mut shop = Shop::start(Cluster::one_node(&lab).await?, |_| {}).await?;

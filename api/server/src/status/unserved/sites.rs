@@ -30,11 +30,12 @@ pub(super) fn problems(
         };
         for (need, is_total) in &site_needs {
             for (fault, nodes) in faults_of(need) {
-                // The stable pool takes the clients of a canary without members.
+                // The stable pool takes the clients of a canary without members, but not those of a route to it.
                 let rollout = site.rollout.as_ref().filter(|it| it.state.is_active());
                 if rollout.is_some_and(|it| {
                     *need == (Kind::Pool, it.settings.pool.clone())
                         && faults_of(&(Kind::Pool, it.stable_pool.clone())).next().is_none()
+                        && !is_needed_without_rollout(config, site, need)
                 }) {
                     continue;
                 }
@@ -49,6 +50,12 @@ pub(super) fn problems(
         SiteProblem::Unserved { sites, is_total: !is_partial, nodes, cause }.into()
     });
     problems.collect()
+}
+
+fn is_needed_without_rollout(config: &Config, site: &SiteSpec, need: &(Kind, String)) -> bool {
+    let mut site = site.clone();
+    site.rollout = None;
+    needs::of_site(config, &site).contains_key(need)
 }
 
 /// Sites that use one of the `closed` pools, whose mesh services do not admit `ingress`, without a rule of their own.

@@ -14,7 +14,7 @@ use crate::base::log_format::{MESH_UPKEEP, OPERATIONS};
 use crate::base::resource::ResourceRef;
 use crate::config::rejection::Rejection;
 use crate::message;
-use crate::spec::mesh_service::is_ingress;
+use crate::spec::mesh_service::{INGRESS, is_ingress};
 
 /// Workloads and enrollment tokens, by ID.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -424,10 +424,10 @@ pub(crate) fn not_found(name: String) -> Rejection {
     Rejection::NotFound { resource: ResourceRef { kind: Kind::MeshService, name } }
 }
 
-/// The SPIFFE ID of a caller: a service, the virtual servers, or a site.
+/// The SPIFFE ID of a caller. The virtual servers and all their sites share one.
 pub fn spiffe_id(trust_domain: &str, caller: &str) -> String {
     match is_ingress(caller) {
-        true => format!("spiffe://{trust_domain}/{caller}"),
+        true => format!("spiffe://{trust_domain}/{INGRESS}"),
         false => format!("spiffe://{trust_domain}/service/{caller}"),
     }
 }

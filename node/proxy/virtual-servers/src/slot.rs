@@ -184,7 +184,7 @@ pub enum ClientIdentity {
 
 impl ClientIdentity {
     /// The header fields that tell it, in lower case.
-    pub const FIELDS: [&str; 9] = [
+    pub const FIELDS: [&str; 10] = [
         "x-client-fingerprint",
         "x-client-issuer",
         "x-client-not-after",
@@ -194,6 +194,7 @@ impl ClientIdentity {
         "x-client-unverified-cert",
         "x-client-verify",
         ballast_mesh::IDENTITY_HEADER,
+        ballast_mesh::SITE_HEADER,
     ];
 
     /// Whether these fields pass as they came: only where a proxy in front vouches for clients. Members can't tell

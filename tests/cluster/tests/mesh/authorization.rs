@@ -74,6 +74,8 @@ async fn allowed_calls_pass_and_others_are_denied_for_each_protocol() -> Result<
         "X-Mesh-Identity: spiffe://shop.test/service/forged",
         "-H",
         "X_Mesh_Identity: forged",
+        "-H",
+        "X-Mesh-Site: forged",
     ];
     for url in [shop.orders_url(web, "/headers"), shop.url("/headers")] {
         let seen = curl(&url, &forged).await?;

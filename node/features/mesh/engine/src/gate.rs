@@ -105,12 +105,11 @@ impl Gate {
         chain: Option<&[CertificateDer<'_>]>,
         server_name: Option<&str>,
     ) -> Option<Arc<Caller>> {
-        let mut identity = Identity::of(chain?.first()?)?;
+        let identity = Identity::of(chain?.first()?)?;
         let mut service = identity.service()?.to_owned();
         // Only a node can speak for a site.
         if let Some(site) = server_name.filter(|_| service == INGRESS).and_then(server_name::site) {
             service = format!("{SITE_CALLER}{site}");
-            identity.spiffe_id = format!("{}{service}", identity.spiffe_id.strip_suffix(INGRESS)?);
         }
         let (mut known, key) = (self.known(), (identity.workload, service.clone()));
         if let Some(caller) = known.callers.get(&key).and_then(Weak::upgrade) {
@@ -161,9 +160,14 @@ impl Caller {
         self.tag
     }
 
-    /// Its SPIFFE ID.
+    /// The SPIFFE ID in its certificate. All sites have that of `ingress`.
     pub fn spiffe_id(&self) -> &str {
         &self.identity.spiffe_id
+    }
+
+    /// The name of the site that it calls for.
+    pub fn site(&self) -> Option<&str> {
+        self.service.strip_prefix(SITE_CALLER)
     }
 
     /// Whether it is a node's virtual servers, or one of their sites.

@@ -32,6 +32,8 @@ pub use traffic::{Counts, Denial, EdgeReport, TrafficReport, TrafficWindow, WIND
 
 /// The request header in which an application receives its caller's SPIFFE ID, in lowercase.
 pub const IDENTITY_HEADER: &str = "x-mesh-identity";
+/// The request header that tells an application which site has called it.
+pub const SITE_HEADER: &str = "x-mesh-site";
 
 #[cfg(test)]
 mod tests;

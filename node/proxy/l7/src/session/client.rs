@@ -89,8 +89,9 @@ impl ClientFacts {
 
     /// Records that it is this mesh caller.
     pub(super) fn set_caller(&mut self, caller: Arc<ballast_mesh::Caller>) {
-        let line = format!("X-Mesh-Identity: {}\r\n", caller.spiffe_id());
-        (self.identity_lines, self.caller) = (Some(line.into_bytes().into()), Some(caller));
+        let site = caller.site().map(|it| format!("X-Mesh-Site: {it}\r\n")).unwrap_or_default();
+        let lines = format!("X-Mesh-Identity: {}\r\n{site}", caller.spiffe_id());
+        (self.identity_lines, self.caller) = (Some(lines.into_bytes().into()), Some(caller));
     }
 
     /// Whether a sidecar passes on the `X-Client-*` field `name`. Ingress sets those for its own clients.

@@ -113,6 +113,7 @@ async fn an_intermediate_ca_takes_over_and_stopped_workloads_can_return() -> Res
     .await?;
     client.finish_mesh_ca_rotation(true).await?;
     ensure!(client.mesh_tokens("web").await?.len() == 1);
+    absent.wait_for_state(&shop.cluster, WorkloadState::Revoked).await?;
 
     absent.resume()?;
     wait_for("a refusal of the old CA", LIMIT, async || {
@@ -123,6 +124,11 @@ async fn an_intermediate_ca_takes_over_and_stopped_workloads_can_return() -> Res
     std::fs::write(absent.host().dir()?.join("sidecar.token"), token.context("no token")?)?;
     absent.wait_for_state(&shop.cluster, WorkloadState::Healthy).await?;
     wait_for_status(&shop.orders_url(&absent, "/"), &[], "200").await?;
+
+    // Its old record does not hold up the next rotation.
+    client.rotate_mesh_ca(&MeshCaRequest::default()).await?;
+    let rotation = wait_for_step(&shop.cluster, MeshCaStep::Switched).await?;
+    ensure!(rotation.stopped_workloads.is_empty(), "{rotation:?}");
     ensure_no_loss(load).await
 }
 

@@ -31,7 +31,7 @@ pub(crate) enum Ca {
     },
     /// Stop trusting the old CA
     Finish {
-        /// Finish even if that cuts off nodes, stopped workloads or tokens
+        /// Finish even if nodes, stopped workloads or tokens still need the old CA. Revokes those workloads
         #[arg(long)]
         force: bool,
     },

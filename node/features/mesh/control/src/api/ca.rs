@@ -49,7 +49,7 @@ pub(super) fn routes() -> [Route; 3] {
                 let schema = serde_json::json!({ "type": "boolean", "default": false });
                 (name == "force").then_some((
                     schema,
-                    "Finish even if nodes, stopped workloads or tokens still need the old CA",
+                    "Finish even if nodes, stopped workloads or tokens still need the old CA. Revokes those workloads",
                 ))
             })
             .answers_with("204", "The mesh has only the new CA", None),
@@ -165,7 +165,22 @@ async fn finish(call: &Call) -> Answer {
     }
     call.explain(format!("retired the CA {}", rotation.old_ca_fingerprint))?;
     let kept = current.authorities.newest().fingerprint();
-    end(call, current, Authorities::finish, |it| it.is_none_or(|it| *it != kept)).await
+    let registry = &current.snapshot.state.mesh;
+    let stopped = rotation.stopped_workloads.iter().filter_map(|it| it.split_once('/'));
+    let stopped: Vec<_> = stopped
+        .filter_map(|(service, name)| Some(registry.find(service, name)?.0.clone()))
+        .collect();
+    let response =
+        end(call, current, Authorities::finish, |it| it.is_none_or(|it| *it != kept)).await?;
+    // They can no longer connect. Otherwise they would look merely stopped, and hold up every later rotation.
+    for id in &stopped {
+        let Some(workload) = call.app.snapshot().state.mesh.workloads.get(id).cloned() else {
+            continue;
+        };
+        let (service, workload) = (workload.service.clone(), workload.name.clone());
+        crate::runtime::propose(&call.app.store, MeshChange::Revoke { service, workload }).await?;
+    }
+    Ok(response)
 }
 
 async fn cancel(call: &Call) -> Answer {

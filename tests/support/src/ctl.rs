@@ -52,11 +52,25 @@ impl Ctl {
         I: IntoIterator<Item = S>,
         S: AsRef<OsStr>,
     {
+        Ok(String::from_utf8_lossy(&self.output(arguments).await?.stdout).into_owned())
+    }
+
+    /// Runs a command and returns what it printed to standard error, such as warnings.
+    ///
+    /// # Errors
+    /// Fails if the command fails.
+    pub async fn notes(&self, arguments: &[&str]) -> Result<String> {
+        Ok(String::from_utf8_lossy(&self.output(arguments).await?.stderr).into_owned())
+    }
+
+    async fn output(
+        &self,
+        arguments: impl IntoIterator<Item = impl AsRef<OsStr>>,
+    ) -> Result<std::process::Output> {
         let mut command = self.host.command(programs::find("ballastctl")?);
         command.env("HOME", &self.home).env("XDG_CONFIG_HOME", self.home.join("config"));
         command.args(arguments);
-        let output = process::run(command, COMMAND_LIMIT).await?;
-        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+        process::run(command, COMMAND_LIMIT).await
     }
 
     /// Runs a command with `-o json` and returns the answer.

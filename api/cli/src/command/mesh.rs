@@ -240,7 +240,8 @@ impl Allow {
         }
         let options = WriteOptions::new().if_revision(service.revision);
         let written = client
-            .patch::<MeshServiceSpec>(
+            .patch_value(
+                ballast_model::Kind::MeshService,
                 &self.service,
                 &json!({ "spec": { "allow": rules } }),
                 &options,

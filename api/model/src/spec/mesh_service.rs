@@ -139,6 +139,17 @@ impl MeshAllowRule {
                 validate::name(errors, &i.to_string(), site.unwrap_or(name));
             }
             errors.require(
+                site.is_none() || protocol == MeshProtocol::Http,
+                i,
+                "not_allowed",
+                || {
+                    message!(
+                        "mesh.site_needs_http",
+                        "cannot name a site, because sites call only HTTP services"
+                    )
+                },
+            );
+            errors.require(
                 site.is_none_or(|it| it.len() <= SITE_CALLER_MAX_CHARS),
                 i,
                 "too_long",

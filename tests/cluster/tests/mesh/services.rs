@@ -54,7 +54,15 @@ async fn a_further_port_has_its_own_protocol_and_rules() -> Result<()> {
             .any(|it| it.name == "feed" && (it.healthy_count, it.running_count) == (1, 3))
             && status.edges.iter().any(|it| it.to == "feed" && it.calls_per_s > it.errors_per_s)
     })
-    .await
+    .await?;
+
+    // Neither of these rules could ever match.
+    let ctl = shop.cluster.ctl();
+    let notes = ctl.notes(&["mesh", "allow", "web", "--from", "feed"]).await?;
+    ensure!(notes.contains("allow orders instead"), "{notes}");
+    let refused = ctl.run(["mesh", "allow", "feed", "--from", "site/store"]).await;
+    ensure!(refused.is_err_and(|it| it.to_string().contains("sites call only HTTP services")));
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -103,7 +111,7 @@ async fn a_rule_can_allow_one_site_and_no_other_can_pass_for_it() -> Result<()> 
     shop.cluster.apply(&file).await?;
     let url = |path: &str| format!("http://{}{path}", shop.cluster.nodes[0].host().socket(port));
     let store = ["-H", "Host: store.test"];
-    let blog = ["-H", "Host: blog.test", "-H", "X-Mesh-Identity: spiffe://shop.test/site/store"];
+    let blog = ["-H", "Host: blog.test", "-H", "X-Mesh-Site: store"];
     for (sidecar, _) in &shop.orders {
         wait_for("the rules to arrive", LIMIT, async || {
             let stored = sidecar
@@ -117,8 +125,12 @@ async fn a_rule_can_allow_one_site_and_no_other_can_pass_for_it() -> Result<()> 
     wait_for_status(&url("/"), &store, "200").await?;
     // The two sites must not share idle connections.
     for _ in 0..5 {
-        ensure!(curl(&url("/headers"), &store).await?.contains("spiffe://shop.test/site/store"));
-        ensure!(curl(&url("/headers"), &blog).await?.contains("spiffe://shop.test/site/blog"));
+        for (name, headers) in [("store", &store[..]), ("blog", &blog[..])] {
+            let seen = curl(&url("/headers"), headers).await?;
+            ensure!(seen.contains(r#"["x-mesh-identity","spiffe://shop.test/ingress"]"#), "{seen}");
+            ensure!(seen.contains(&format!(r#"["x-mesh-site","{name}"]"#)), "{seen}");
+            ensure!(seen.matches("x-mesh-site").count() == 1, "{seen}");
+        }
         ensure!(status_of(&url("/"), &blog).await? == "403");
     }
     wait_for("the site's traffic in the status", LIMIT, async || {

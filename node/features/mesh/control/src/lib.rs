@@ -4,6 +4,7 @@
 
 mod api;
 mod runtime;
+mod warnings;
 
 use std::sync::Arc;
 
@@ -12,7 +13,7 @@ use axum::{Json, Router};
 use ballast_api::base::failure::{Answer, Failure};
 use ballast_api::changes::prepare::is_acceptable;
 use ballast_api::context::app::App;
-use ballast_api::context::feature::Problems;
+use ballast_api::context::feature::{Problems, Selector};
 use ballast_api::context::route::Route;
 use ballast_api::{Feature, TaskGroup};
 use ballast_clock::now_s;
@@ -22,6 +23,7 @@ use ballast_model::explain::ExplainReport;
 use ballast_model::mesh::{
     MeshCaRequest, MeshExplainRequest, MeshExplanation, MeshStatus, MeshToken, MeshTokenRequest,
 };
+use ballast_model::plan::Warning;
 use ballast_model::status::{NodeReport, NodeStatus};
 use ballast_model::{AnyDraft, Config, FieldErrors, Kind, State};
 use ballast_telemetry::Metrics;
@@ -54,6 +56,10 @@ impl Feature for ServiceMesh {
         #[openapi(components(schemas(MeshCaRequest, MeshExplainRequest, MeshExplanation, MeshStatus, MeshToken, MeshTokenRequest, Page<MeshToken>)))]
         struct Schemas;
         Schemas::openapi()
+    }
+
+    fn warnings(&self, config: &Config, is_edited: Selector<'_>) -> Vec<Warning> {
+        warnings::ports_as_callers(config, is_edited)
     }
 
     fn peer_routes(&self) -> Router {

@@ -108,7 +108,8 @@ impl Feature for Discovery {
         let sources =
             config.discovery_sources.iter().filter(|it| is_edited(Kind::DiscoverySource, &it.name));
         let revoked = sources.filter_map(|it| sites::warnings::no_longer_allowed(config, &it.name));
-        revoked.chain(sites::warnings::withdrawn(config, is_edited)).collect()
+        let withdrawn = sites::warnings::withdrawn(config, is_edited);
+        revoked.chain(withdrawn).chain(sites::warnings::unprotected(config, is_edited)).collect()
     }
 
     fn report(&self, status: &mut NodeStatus) {

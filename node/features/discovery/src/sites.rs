@@ -252,11 +252,20 @@ fn bypass(config: &Config, service: &str, source: &str) -> Option<Message> {
     let pool = config.pools.iter().find(|pool| {
         pool.spec.services.iter().any(is_same) && (is_new || is_open && is_protected(&pool.name))
     })?;
-    Some(message!(
-        "discovery.service_in_use",
-        "{resource} already uses its containers, so add the domain to that pool's site instead",
-        resource = Message::resource(Kind::Pool, &pool.name)
-    ))
+    let resource = Message::resource(Kind::Pool, &pool.name);
+    Some(match is_new {
+        true => message!(
+            "discovery.service_in_use",
+            "{resource} already uses its containers, so add the domain to that pool's site instead",
+            resource
+        ),
+        false => message!(
+            "discovery.service_protected",
+            "a site with protections serves its containers through {resource}, and a second site would bypass them; remove the \
+             label ballast.domains",
+            resource
+        ),
+    })
 }
 
 /// Why the containers of a site get no traffic, if it has moved to another pool, as after a rollout.

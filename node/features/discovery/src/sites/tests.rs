@@ -76,9 +76,21 @@ fn a_site_is_withdrawn_when_another_site_protects_its_containers() {
     let warning_count = |config, site| warnings::withdrawn(config, &|_, name| name == site).len();
     assert_eq!((warning_count(&config, "staff"), warning_count(&config, "bank")), (1, 0));
     let (after, refusals) = apply(&config, &claims, true);
-    assert_eq!(refusals, ["discovery.service_in_use"]);
+    assert_eq!(refusals, ["discovery.service_protected"]);
     assert_eq!(warning_count(&after, "staff"), 0);
     assert_eq!(domains(&after, "blog"), "");
+}
+
+#[test]
+fn a_protected_wildcard_warns_of_the_open_sites_below_it() {
+    let (config, _) = apply(&config(), &["a early early.int.test", "a shop shop.test"], true);
+    let site = json!({
+        "domains": ["*.int.test"], "virtual_servers": ["http"], "pool": "own",
+        "protections": [{ "name": "office", "allow_sources": ["192.0.2.0/24"] }],
+    });
+    let config = with(&config, Kind::Site, json!({ "name": "int", "spec": site }));
+    let warning_count = |site| warnings::unprotected(&config, &|_, name| name == site).len();
+    assert_eq!((warning_count("int"), warning_count("blogs")), (1, 0));
 }
 
 #[test]

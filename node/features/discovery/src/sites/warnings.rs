@@ -1,10 +1,10 @@
-//! Warnings about a change that makes sites from labels disappear later.
+//! Warnings about the effects of a change on sites from labels.
 
 use std::collections::BTreeSet;
 
 use ballast_api::context::feature::Selector;
 use ballast_model::plan::Warning;
-use ballast_model::spec::site::covers;
+use ballast_model::spec::site::{ANY_DOMAIN, covers};
 use ballast_model::{Config, Kind, Spec, message};
 
 use super::{bypass, is_customized, is_own};
@@ -51,6 +51,40 @@ pub(crate) fn withdrawn(config: &Config, is_edited: Selector<'_>) -> Vec<Warning
             );
             let warning = Warning::about("label_site_withdrawn", Kind::Site, &site.name, message);
             warnings.push(warning.naming(Kind::Site, name));
+        }
+    }
+    warnings
+}
+
+/// Warns of the sites without protections whose domains are below a wildcard of an edited site with protections.
+pub(crate) fn unprotected(config: &Config, is_edited: Selector<'_>) -> Vec<Warning> {
+    let mut warnings = Vec::new();
+    let protected = config.sites.iter().filter(|it| !it.spec.protections.is_empty());
+    for site in protected.filter(|it| is_edited(Kind::Site, &it.name)) {
+        let wildcards = site.spec.domains.iter().filter(|it| it.contains('*') && *it != ANY_DOMAIN);
+        for wildcard in wildcards {
+            let open = config.sites.iter().filter(|it| {
+                it.spec.enabled
+                    && it.spec.protections.is_empty()
+                    && is_own(&it.labels)
+                    && it.spec.domains.iter().any(|domain| covers(wildcard, domain))
+                    && it
+                        .spec
+                        .virtual_servers
+                        .iter()
+                        .any(|it| site.spec.virtual_servers.contains(it))
+            });
+            warnings.extend(open.map(|it| {
+                let message = message!(
+                    "discovery.site_unprotected",
+                    "its protections do not apply to site {name}, which a container has published below {wildcard}; \
+                     protect or disable that site",
+                    name = it.name,
+                    wildcard
+                );
+                Warning::about("label_site_unprotected", Kind::Site, &site.name, message)
+                    .naming(Kind::Site, &it.name)
+            }));
         }
     }
     warnings

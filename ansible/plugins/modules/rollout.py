@@ -143,7 +143,10 @@ def act(module: AnsibleModule, api: Client) -> dict[str, Any]:
     if path:
         settings = {key: parameters[key] for key in SETTINGS if parameters[key] is not None}
         body = settings if path == ("rollout",) else None
-        spec = api.send("POST", ("sites", site, *path), query={"dry_run": module.check_mode}, body=body).json()["spec"]
+        written = api.send("POST", ("sites", site, *path), query={"dry_run": module.check_mode}, body=body).json()
+        spec = written["spec"]
+        for warning in written.get("warnings", []):
+            module.warn(warning)
     rollout = spec.get("rollout")
     is_requested = rollout and rollout["settings"]["pool"] == parameters["pool"] and rollout["state"] in ACTIVE
     if parameters["state"] == "promoted" and is_requested and not module.check_mode:

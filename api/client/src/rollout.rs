@@ -3,6 +3,7 @@
 use ballast_model::spec::site::rollout::{Rollout, RolloutAction, RolloutSettings};
 use ballast_model::{Kind, Resource, SiteSpec};
 use http::Method;
+use serde_json::Value;
 
 use crate::error::ClientError;
 use crate::options::{WriteOptions, Written};
@@ -17,7 +18,7 @@ impl Client {
         self.send(&Request::api(Method::GET, [Kind::Site.plural(), site, "rollout"])).await?.json()
     }
 
-    /// Starts a rollout, and returns the site.
+    /// Starts a rollout, and returns the site as JSON. Its field `warnings`, if present, lists side effects of the rollout.
     ///
     /// # Errors
     /// Fails if the settings are invalid, the site has another rollout (`not_able`), or the request fails.
@@ -26,7 +27,7 @@ impl Client {
         site: &str,
         settings: &RolloutSettings,
         options: &WriteOptions,
-    ) -> Result<Written<Resource<SiteSpec>>, ClientError> {
+    ) -> Result<Written<Value>, ClientError> {
         let request = Request::api(Method::POST, [Kind::Site.plural(), site, "rollout"]);
         self.send(&request.options(options).json(settings)?).await?.written()
     }

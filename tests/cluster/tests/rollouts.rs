@@ -260,6 +260,12 @@ async fn a_promotion_keeps_sessions_and_outlasts_a_routine_apply() -> Result<()>
         shop.expect(&session, "v1").await?;
         shop.control(action).await?;
     }
+    shop.cluster.use_node(0).await?;
+    let history = shop.cluster.ctl().run(["history"]).await?;
+    ensure!(
+        history.contains("rollout start: pool v2") && history.contains("rollout pause"),
+        "{history}"
+    );
     let report = shop.cluster.apply(&shop.file).await?;
     ensure!(
         !report.applied && report.plan.diagnostics.iter().any(|it| it.code == "rollout_kept"),

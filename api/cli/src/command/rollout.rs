@@ -2,15 +2,12 @@
 
 use std::time::Duration;
 
-use ballast_client::{Client, Method, Request};
-use ballast_model::Kind;
+use ballast_client::Client;
 use ballast_model::spec::policy::StableBy;
 use ballast_model::spec::site::rollout::{
     self, PoolMeasurement, RolloutAction, RolloutSettings, RolloutState,
 };
 use clap::{Args, Subcommand};
-
-use serde_json::Value;
 
 use super::unconfirmed::{duration_ms, with_retries};
 use super::{Context, print_written, write_options};
@@ -135,14 +132,10 @@ impl Start {
         settings.max_latency_increase_percent =
             self.max_latency_increase.unwrap_or(settings.max_latency_increase_percent);
         let site = &self.status.site;
-        // The typed response has no warnings.
-        let request = Request::api(Method::POST, [Kind::Site.plural(), site, "rollout"]);
-        let request = request.options(&write_options(false)).json(&settings)?;
-        let written = context.client()?.send(&request).await?.written::<Value>()?;
-        for warning in written.value["warnings"].as_array().into_iter().flatten() {
-            note(&format!("warning: {}", safe(warning.as_str().unwrap_or_default())));
-        }
+        let written =
+            context.client()?.start_rollout(site, &settings, &write_options(false)).await?;
         if self.status.watch {
+            super::print_warnings(&written.value);
             return self.status.run(context).await;
         }
         let sentence = format!(

@@ -167,11 +167,13 @@ pub enum CheckFailure {
     Traffic,
     /// There was too little traffic to tell.
     Inconclusive,
+    /// Many requests are still waiting for a response.
+    Hanging,
     /// A node did not report its traffic.
     SilentNode,
     /// A discovery source failed, or listed no instance for a pool.
     Discovery,
-    /// The change sends requests to a pool whose members are all unavailable or failing their health checks.
+    /// The change sends requests to a pool whose members are all unavailable or failing.
     Unavailable,
     /// The change removes a site or a domain from labels later.
     PendingRemoval,

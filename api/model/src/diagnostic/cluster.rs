@@ -174,7 +174,7 @@ diagnoses! {
             }),
             left = if_any(left, |names| phrase!("; kept because other resources use them: {names}", names));
         /// A change with `auto_confirm` did not pass its check. `cause` is `errors`, `latency`, `traffic`, `inconclusive`,
-        /// `silent_node`, `discovery`, `unavailable`, `pending_removal` or `mesh`.
+        /// `hanging`, `silent_node`, `discovery`, `unavailable`, `pending_removal` or `mesh`.
         ChangeFailedCheck(Warning, "change_failed_check") {
             change: u64,
             actor: String,
@@ -195,9 +195,10 @@ diagnoses! {
                 CheckFailure::Latency => phrase!("requests to {resource} took longer", resource),
                 CheckFailure::Traffic => phrase!("clearly fewer requests to {resource} succeeded", resource),
                 CheckFailure::Inconclusive => phrase!("there was too little traffic to tell"),
+                CheckFailure::Hanging => phrase!("many requests were still waiting for a response"),
                 CheckFailure::SilentNode => phrase!("a node did not report its traffic"),
                 CheckFailure::Discovery => phrase!("a discovery source failed, or listed no instance for a pool"),
-                CheckFailure::Unavailable => phrase!("it sends requests to a pool whose members are all unavailable or failing their health checks"),
+                CheckFailure::Unavailable => phrase!("it sends requests to a pool whose members are all unavailable or failing"),
                 CheckFailure::PendingRemoval => phrase!("it would have removed a site or a domain from labels later"),
                 CheckFailure::Mesh => phrase!("calls in the service mesh are not measured"),
             };

@@ -61,6 +61,7 @@ pub(crate) fn routes() -> impl Iterator<Item = Route> {
         let path = format!("{PATH}/{}", action.as_str());
         Route::new(Method::POST, &path, Access::AtLeast(role), move |call| async move {
             check_destination(&call, action).await?;
+            call.explain(format!("rollout {}", action.as_str()))?;
             change(&call, |site| control(site, action)).await
         })
         .described(format!("{}_rollout", action.as_str()), summary)
@@ -94,6 +95,8 @@ async fn start(call: &Call) -> Answer {
     let config = &snapshot.state.config;
     let is_discovered = config.pools.get(&settings.pool).is_some_and(|it| it.spec.has_discovery());
     let nodes = if is_discovered { reports(&call.app, config).await } else { Vec::new() };
+    // A name that is too long for a note is reported below.
+    _ = call.explain(format!("rollout start: pool {}", settings.pool));
     change(call, |site| {
         if let Some(other) =
             site.rollout.as_ref().filter(|it| RolloutAction::Abort.applies_to(it.state))

@@ -58,7 +58,7 @@ pub(crate) async fn find(
         let members = nodes().flat_map(|it| &it.members).filter(|it| it.pool == pool.name);
         (sample.awaits_responses(&RolloutSettings::new(""), [0, members.map(waiting_count).sum()])
             && has_only_sampled_requests(config, &pool.name, affected))
-        .then_some(CheckFailure::Inconclusive)
+        .then_some(CheckFailure::Hanging)
     })
 }
 

@@ -10,7 +10,9 @@ use leptos::task::spawn_local;
 use serde_json::Value;
 
 use super::Page;
-use crate::components::{Button, Dialog, Failure, Look, SelectField, TextField, focus_first_fault};
+use crate::components::{
+    Button, Dialog, Failure, Look, SelectField, TextField, Toasts, focus_first_fault,
+};
 use crate::i18n::{self, say, tr};
 use crate::session::explain_write;
 
@@ -61,6 +63,7 @@ fn form(page: Page, open: RwSignal<bool>) -> AnyView {
     .map(RwSignal::new);
     let (by_source, busy, problem) =
         (RwSignal::new(false), RwSignal::new(false), RwSignal::new(None::<Problem>));
+    let toasts = Toasts::here();
     let submit = move |event: SubmitEvent| {
         event.prevent_default();
         // A text that is not a number becomes 0, which the API refuses with the valid range.
@@ -79,6 +82,8 @@ fn form(page: Page, open: RwSignal<bool>) -> AnyView {
             let started = client.start_rollout(&name, &settings, &WriteOptions::new()).await;
             busy.try_set(false);
             page.live.refresh();
+            let warnings = started.iter().flat_map(|it| it.value["warnings"].as_array()).flatten();
+            toasts.warn(warnings.filter_map(Value::as_str).map(str::to_owned).collect());
             problem.try_set(started.as_ref().err().map(explain_write));
             open.try_set(started.is_err());
             if started.is_err() {

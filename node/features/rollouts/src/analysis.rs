@@ -27,6 +27,9 @@ const SLACK_US: f64 = 1_000.0;
 /// This many requests may be waiting for a response at any moment, however fast a pool is.
 const WAITING_SLACK_COUNT: f64 = 5.0;
 
+/// The recent part of a step is between one and two times this long.
+pub(crate) const RECENT_S: u64 = 60;
+
 /// What a pool has served.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Counts {
@@ -57,6 +60,21 @@ pub(crate) enum Verdict {
     Wait,
     TooManyErrors,
     TooSlow,
+}
+
+/// The verdict on a step, and the sample that it rests on. A canary also fails on the `recent` part alone, because a long
+/// good start would hide that it has begun to fail.
+pub(crate) fn decide_step<'a>(
+    settings: &RolloutSettings,
+    whole: &'a Sample,
+    recent: &'a Sample,
+) -> (Verdict, &'a Sample) {
+    match (decide(settings, whole), decide(settings, recent)) {
+        (Verdict::Pass | Verdict::Wait, failed @ (Verdict::TooManyErrors | Verdict::TooSlow)) => {
+            (failed, recent)
+        }
+        (verdict, _) => (verdict, whole),
+    }
 }
 
 pub(crate) fn decide(settings: &RolloutSettings, sample: &Sample) -> Verdict {

@@ -13,7 +13,7 @@ use ballast_model::{
 use futures_util::future::join_all;
 use tokio::time::{MissedTickBehavior, interval};
 
-use crate::analysis::{Verdict, decide};
+use crate::analysis::{Verdict, decide_step};
 use crate::windows::{Report, gather};
 use crate::{Rollouts, Site, rollouts};
 
@@ -71,9 +71,10 @@ fn next(rollout: &Rollout, report: &Report) -> Option<(Rollout, &'static str)> {
         let is_ready = report.is_ready && report.sample.duration_s >= 1;
         return is_ready.then(|| (next.advanced(), "the canary has an available member"));
     }
-    next.comparison.insert(report.sample.comparison()).is_canary_down = report.is_down;
+    let (verdict, evidence) = decide_step(&rollout.settings, &report.sample, &report.recent);
+    next.comparison.insert(evidence.comparison()).is_canary_down = report.is_down;
     let rolled_back = next.clone().with_state(RolloutState::RolledBack);
-    match decide(&rollout.settings, &report.sample) {
+    match verdict {
         _ if report.is_stable_down => None,
         _ if report.is_down => Some((rolled_back, "the canary had no available member")),
         Verdict::TooManyErrors => Some((rolled_back, "the canary had too many errors")),

@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::analysis::{Counts, Sample};
+use crate::analysis::{Counts, RECENT_S, Sample};
 use crate::{Rollouts, Site, Sources, Traffic, rollouts};
 
 /// Path below `/peer/v1/`.
@@ -39,18 +39,37 @@ pub(crate) struct Windows {
 }
 
 struct Window {
-    opened_at: Instant,
-    /// The name of each pool, and its counts when the window was opened.
-    stable: (String, Counts),
-    canary: (String, Counts),
+    /// The names of the stable pool and the canary.
+    pools: [String; 2],
+    opened: Mark,
+    /// The start of the recent period, and the mark that replaces it when that is [`RECENT_S`] old.
+    recent: [Mark; 2],
     /// The revision of the canary's pool, and its enabled members, when the window was opened.
     version: (u64, BTreeSet<String>),
+}
+
+/// The counts of the stable pool and the canary at one moment.
+#[derive(Clone, Copy)]
+struct Mark {
+    at: Instant,
+    counts: [Counts; 2],
+}
+
+impl Mark {
+    fn since(&self, start: &Self) -> Sample {
+        let [stable, canary] =
+            [0, 1].map(|i| self.counts[i].combine(&start.counts[i], u64::saturating_sub));
+        Sample { duration_s: (self.at - start.at).as_secs(), stable, canary }
+    }
 }
 
 /// What one node, or all of them, have seen of a step.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Report {
     pub(crate) sample: Sample,
+    /// The last one to two minutes of `sample`.
+    #[serde(default)]
+    pub(crate) recent: Sample,
     /// Whether the canary has an available member.
     pub(crate) is_ready: bool,
     /// Whether only the stable pool has one. It then gets the canary's requests, so they cause no errors.
@@ -76,7 +95,6 @@ impl Windows {
         let mut previous = std::mem::take(&mut *open);
         for (site, rollout) in rollouts(config).filter(|(_, it)| it.state.is_active()) {
             let step = step(site, rollout);
-            let start = |pool: &String| (pool.clone(), self.counts(pool));
             let pool = &rollout.settings.pool;
             let revision = config.pools.get(pool).map_or(0, |it| it.revision);
             let enabled =
@@ -85,12 +103,14 @@ impl Windows {
             let is_same = |Window { version: (first_revision, first), .. }: &Window| {
                 *first_revision == revision && (members.is_empty() || !members.is_disjoint(first))
             };
-            let window = previous.remove(&step).filter(is_same).unwrap_or_else(|| Window {
-                version: (revision, members),
-                opened_at: Instant::now(),
-                stable: start(&rollout.stable_pool),
-                canary: start(&rollout.settings.pool),
+            let mut window = previous.remove(&step).filter(is_same).unwrap_or_else(|| {
+                let pools = [rollout.stable_pool.clone(), pool.clone()];
+                let opened = self.mark(&pools);
+                Window { pools, opened, recent: [opened; 2], version: (revision, members) }
             });
+            if window.recent[1].at.elapsed().as_secs() >= RECENT_S {
+                window.recent = [window.recent[1], self.mark(&window.pools)];
+            }
             open.insert(step, window);
         }
     }
@@ -98,26 +118,27 @@ impl Windows {
     /// None if this node has not seen the step begin.
     fn report(&self, step: &Step) -> Option<Report> {
         let open = self.lock();
-        let Window { opened_at, stable, canary, .. } = open.get(step)?;
-        let since = |(pool, start): &(String, Counts)| {
-            self.counts(pool).combine(start, u64::saturating_sub)
-        };
+        let Window { pools, opened, recent, .. } = open.get(step)?;
+        let ([stable, canary], now) = (pools, self.mark(pools));
         let serves = |pool: &str| {
             self.pools.borrow().get(pool).is_some_and(|it| it.has_available(1, now_ms()))
         };
-        let canary_pool = self.pools.borrow().get(&canary.0).cloned();
-        let is_ready = serves(&canary.0)
-            && !canary_pool
-                .is_some_and(|it| is_abandoned(&canary.0, it.spec(), &(self.discovery)()));
-        let duration_s = opened_at.elapsed().as_secs();
+        let canary_pool = self.pools.borrow().get(canary).cloned();
+        let is_ready = serves(canary)
+            && !canary_pool.is_some_and(|it| is_abandoned(canary, it.spec(), &(self.discovery)()));
         Some(Report {
-            sample: Sample { duration_s, stable: since(stable), canary: since(canary) },
+            sample: now.since(opened),
+            recent: now.since(&recent[0]),
             is_ready,
-            is_down: !is_ready && serves(&stable.0),
-            is_stable_down: is_ready && !serves(&stable.0),
+            is_down: !is_ready && serves(stable),
+            is_stable_down: is_ready && !serves(stable),
             waiting_counts: [stable, canary]
-                .map(|it| self.members(&it.0).iter().map(waiting_count).sum()),
+                .map(|it| self.members(it).iter().map(waiting_count).sum()),
         })
+    }
+
+    fn mark(&self, pools: &[String; 2]) -> Mark {
+        Mark { at: Instant::now(), counts: pools.each_ref().map(|it| self.counts(it)) }
     }
 
     fn members(&self, pool: &str) -> Vec<MemberStatus> {
@@ -175,6 +196,7 @@ pub(crate) async fn gather(app: &App, site: &Site, rollout: &Rollout) -> Option<
     let reports = join_all(nodes.map(|node| fetch(app, node.spec.node_id, &step))).await;
     reports.into_iter().flatten().reduce(|mut all, other| {
         all.sample.add(&other.sample);
+        all.recent.add(&other.recent);
         all.is_ready &= other.is_ready;
         all.waiting_counts =
             [0, 1].map(|i| all.waiting_counts[i].saturating_add(other.waiting_counts[i]));

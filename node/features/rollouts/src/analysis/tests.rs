@@ -31,6 +31,40 @@ impl Service {
     }
 }
 
+/// The samples of a step, as a node keeps them.
+#[derive(Default)]
+struct Step {
+    whole: Sample,
+    /// The recent sample, and the one that replaces it.
+    recent: [Sample; 2],
+}
+
+impl Step {
+    /// Serves the requests of one second, and decides.
+    fn second(
+        &mut self,
+        settings: &RolloutSettings,
+        [stable, canary]: [Service; 2],
+        (rate_per_s, percent): (u32, u8),
+        random: &mut StdRng,
+    ) -> Verdict {
+        let mut second = Sample::default();
+        for _ in 0..rate_per_s {
+            match random.random_range(0..100) < percent {
+                true => canary.serve(&mut second.canary, random),
+                false => stable.serve(&mut second.stable, random),
+            }
+        }
+        for sample in self.recent.iter_mut().chain([&mut self.whole]) {
+            sample.add(&Sample { duration_s: sample.duration_s + 1, ..second });
+        }
+        if self.recent[1].duration_s >= RECENT_S {
+            self.recent = [self.recent[1], Sample::default()];
+        }
+        decide_step(settings, &self.whole, &self.recent[0]).0
+    }
+}
+
 /// Returns `Pass` for a promotion.
 fn roll_out(stable: Service, canary: Service, rate_per_s: u32, seed: u64) -> Verdict {
     let (mut settings, mut random) = (RolloutSettings::new("canary"), StdRng::seed_from_u64(seed));
@@ -38,19 +72,12 @@ fn roll_out(stable: Service, canary: Service, rate_per_s: u32, seed: u64) -> Ver
     if rate_per_s > 100 {
         settings.step_s = 10;
     }
-    let (mut steps, mut sample) = (&settings.steps[..], Sample::default());
+    let (mut steps, mut step) = (&settings.steps[..], Step::default());
     for _ in 0..RUN_MAX_S {
         let Some((percent, rest)) = steps.split_first() else { return Verdict::Pass };
-        for _ in 0..rate_per_s {
-            match random.random_range(0..100) < *percent {
-                true => canary.serve(&mut sample.canary, &mut random),
-                false => stable.serve(&mut sample.stable, &mut random),
-            }
-        }
-        sample.duration_s += 1;
-        match decide(&settings, &sample) {
+        match step.second(&settings, [stable, canary], (rate_per_s, *percent), &mut random) {
             Verdict::Wait => {}
-            Verdict::Pass => (steps, sample) = (rest, Sample::default()),
+            Verdict::Pass => (steps, step) = (rest, Step::default()),
             failed => return failed,
         }
     }
@@ -81,6 +108,25 @@ fn a_canary_with_5_percent_more_errors_is_rolled_back() {
 #[test]
 fn a_canary_with_twice_the_latency_is_rolled_back() {
     check(|it| Service { median_us: 2.0 * it.median_us, ..it }, Verdict::TooSlow);
+}
+
+#[test]
+fn a_paused_canary_that_begins_to_fail_is_rolled_back_within_two_minutes() {
+    let settings = RolloutSettings::new("canary");
+    let faults = [
+        (Service { error_rate: 0.05, ..STEADY }, Verdict::TooManyErrors),
+        (Service { median_us: 2.0 * STEADY.median_us, ..STEADY }, Verdict::TooSlow),
+    ];
+    for (seed, (failing, expected)) in (0..20).zip(faults.into_iter().cycle()) {
+        let (mut step, mut random) = (Step::default(), StdRng::seed_from_u64(seed));
+        let mut first_failure = |canary, seconds| {
+            (0..seconds)
+                .map(|_| step.second(&settings, [STEADY, canary], (50, 50), &mut random))
+                .find(|it| !matches!(it, Verdict::Pass | Verdict::Wait))
+        };
+        assert_eq!(first_failure(STEADY, 3_600), None);
+        assert_eq!(first_failure(failing, 120), Some(expected), "seed {seed}");
+    }
 }
 
 #[test]

@@ -87,7 +87,7 @@ impl Shop {
         Ok(())
     }
 
-    /// Returns the version that responds, and the persistence cookie if one was set.
+    /// Returns the version that responds, and the persistence cookies that were set.
     async fn get(&self, cookie: &str) -> Result<(String, String)> {
         let mut stream = TcpStream::connect(self.cluster.nodes[0].host().socket(self.port)).await?;
         let request = format!(
@@ -96,14 +96,13 @@ impl Shop {
         stream.write_all(request.as_bytes()).await?;
         let mut response = String::new();
         stream.read_to_string(&mut response).await?;
-        let header = |name: &str| {
-            let mut fields = response.lines().filter_map(|line| line.split_once(": "));
-            Some(fields.find(|it| it.0.eq_ignore_ascii_case(name))?.1.split(';').next()?.to_owned())
+        let values = |name: &str| -> Vec<_> {
+            let fields = response.lines().filter_map(|line| line.split_once(": "));
+            let named = fields.filter(|it| it.0.eq_ignore_ascii_case(name));
+            named.filter_map(|it| it.1.split(';').next()).collect()
         };
-        Ok((
-            header("x-version").context(response.clone())?,
-            header("set-cookie").unwrap_or_default(),
-        ))
+        let version = values("x-version").pop().context(response.clone())?;
+        Ok((version.to_owned(), values("set-cookie").join("; ")))
     }
 }
 
@@ -247,6 +246,26 @@ async fn a_step_begins_again_when_the_canary_is_edited() -> Result<()> {
     shop.file["pools"][1]["spec"]["members"][0]["weight"] = 2.into();
     shop.cluster.apply(&shop.file).await?;
     shop.wait_until(|it| count(it) == Some(0)).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_second_rollout_does_not_take_back_the_clients_of_an_aborted_one() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let shop = Shop::start(Cluster::one_node(&lab).await?, |_| {}).await?;
+    let (_, other_session) = shop.get("a=b").await?;
+    let new_canary_client = async || {
+        shop.roll_out().await?;
+        let cookies = async || shop.get("a=b").await.ok().filter(|it| it.0 == "v2").map(|it| it.1);
+        wait_for_some("a client of the canary", LIMIT, cookies).await
+    };
+    let first = new_canary_client().await?;
+    // A cookie for the stable pool, as another route would set it, does not move the client.
+    shop.expect(&format!("{other_session}; {first}"), "v2").await?;
+    shop.control(RolloutAction::Abort).await?;
+    let (version, second) = shop.get(&first).await?;
+    ensure!(version == "v1" && !second.is_empty());
+    new_canary_client().await?;
+    shop.expect(&format!("{first}; {second}"), "v1").await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -116,6 +116,12 @@ impl MemberKey {
     pub fn from_bytes(bytes: [u8; MEMBER_KEY_BYTES]) -> Self {
         Self(bytes)
     }
+
+    /// Converts between a member's key and its value in a split's cookie. A value from another `epoch` names no member.
+    #[must_use]
+    pub fn masked(self, epoch: u64) -> Self {
+        Self((u128::from_le_bytes(self.0) ^ u128::from(epoch)).to_le_bytes())
+    }
 }
 
 impl fmt::Debug for MemberKey {

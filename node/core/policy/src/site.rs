@@ -135,13 +135,11 @@ impl CompiledPolicy {
     ) -> Result<Self, CompileError> {
         let mut policy =
             Self::compile_after(base.as_deref(), &rules.policy, &rules.roles, regions)?;
-        let promoted = rules.promoted.and_then(|position| policy.rules.get_mut(position));
-        if let Some(RuleAction::Split(split)) = promoted.map(|rule| &mut rule.action) {
-            split.keeps_sessions = true;
-        }
-        let canary = rules.canary.and_then(|position| policy.rules.get_mut(position));
-        if let Some(RuleAction::Split(split)) = canary.map(|rule| &mut rule.action) {
-            split.has_canary = true;
+        let rollout = rules.promoted.or(rules.canary).and_then(|it| policy.rules.get_mut(it));
+        if let Some(RuleAction::Split(split)) = rollout.map(|rule| &mut rule.action) {
+            split.keeps_sessions = rules.promoted.is_some();
+            split.has_canary = rules.canary.is_some();
+            split.epoch = rules.rollout_started_at_ms.unwrap_or_default();
         }
         let protections = rules.roles.iter().map_while(|role| match role {
             RuleRole::Protection { has_exception } => Some(*has_exception),

@@ -21,6 +21,7 @@ pub struct Split {
     pub(crate) keeps_sessions: bool,
     /// Whether it belongs to an active rollout.
     pub(crate) has_canary: bool,
+    pub(crate) epoch: u64,
 }
 
 impl Split {
@@ -42,12 +43,30 @@ impl Split {
             id,
             keeps_sessions: false,
             has_canary: false,
+            epoch: 0,
         }
     }
 
     /// Identifies the split on every node, for as long as its rule keeps its name.
     pub fn id(&self) -> u64 {
         self.id
+    }
+
+    /// Distinguishes the rollouts of one rule, so that a pool that an earlier one chose for a client does not count. It is 0
+    /// for other splits.
+    pub fn epoch(&self) -> u64 {
+        self.epoch
+    }
+
+    /// Identifies the split in persistence tables.
+    pub fn record_id(&self) -> u64 {
+        self.id ^ (self.epoch << 1)
+    }
+
+    /// Whether a rollout moves clients to `pool`.
+    pub fn rolls_out_to(&self, pool: PoolIndex) -> bool {
+        (self.has_canary || self.keeps_sessions)
+            && self.shares.first().is_some_and(|it| it.0 == pool)
     }
 
     /// The pools that persistent clients stay in.

@@ -54,6 +54,8 @@ pub struct Rollout {
     pub state: RolloutState,
     /// The current or last step, as an index into `steps`.
     pub step: u8,
+    /// When it was started, in ms since the Unix epoch.
+    pub started_at_ms: Option<u64>,
     /// When the state or step last changed, in ms since the Unix epoch. It increases with every change.
     #[field(range = 0..=1 << 53)]
     pub changed_at_ms: u64,
@@ -204,7 +206,15 @@ impl Rollout {
     /// A rollout that has not sent traffic to its canary yet.
     pub fn new(settings: RolloutSettings, stable_pool: impl Into<String>) -> Self {
         let (stable_pool, state) = (stable_pool.into(), RolloutState::Preparing);
-        Self { settings, stable_pool, state, step: 0, changed_at_ms: 0, comparison: None }
+        Self {
+            settings,
+            stable_pool,
+            state,
+            step: 0,
+            started_at_ms: None,
+            changed_at_ms: 0,
+            comparison: None,
+        }
     }
 
     /// The share of new clients that the rollout sends to its canary.
@@ -273,6 +283,7 @@ impl SiteSpec {
     pub fn set_rollout(&mut self, mut rollout: Rollout, now_ms: u64) {
         let previous_ms = self.rollout.as_ref().map_or(0, |it| it.changed_at_ms);
         rollout.changed_at_ms = now_ms.max(previous_ms.saturating_add(1));
+        rollout.started_at_ms.get_or_insert(rollout.changed_at_ms);
         self.attach(Box::new(rollout));
     }
 

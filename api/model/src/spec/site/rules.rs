@@ -24,6 +24,8 @@ pub struct SiteRules {
     pub promoted: Option<usize>,
     /// The position of an active rollout's split. Its first pool is the canary, and its second the stable pool.
     pub canary: Option<usize>,
+    /// When the rollout of that split was started, in ms since the Unix epoch.
+    pub rollout_started_at_ms: Option<u64>,
 }
 
 /// What a rule of a site stands for.
@@ -94,8 +96,13 @@ impl SiteSpec {
             Vec::from_iter(protections).into_iter().chain([(rule, role)])
         });
         let (rules, roles) = protections.chain(own).chain(routes).chain(last).unzip();
-        let mut rules =
-            SiteRules { policy: PolicySpec::new(rules), roles, promoted: None, canary: None };
+        let mut rules = SiteRules {
+            policy: PolicySpec::new(rules),
+            roles,
+            promoted: None,
+            canary: None,
+            rollout_started_at_ms: None,
+        };
         self.rollout.iter().for_each(|rollout| rules.add_rollout(rollout));
         rules
     }
@@ -116,6 +123,7 @@ impl SiteRules {
             rules[position].action = split;
             self.promoted = (rollout.state == RolloutState::Promoted).then_some(position);
             self.canary = rollout.state.is_active().then_some(position);
+            self.rollout_started_at_ms = rollout.started_at_ms;
         }
     }
 }

@@ -76,18 +76,18 @@ pub(super) fn follow_ruling<'a>(
     let client = Client::new(persistence, inbound, affinity.variable.as_deref());
     let (random, now_ms) = (context.random(), context.clock.coarse_unix_ms());
     let choice = client.choose_pool(policies, (decision, split), random, now_ms);
-    let Some(slot) = choice.and_then(|choice| policies.pool(choice.pool)) else { return };
+    let Some(index) = choice.map(|choice| choice.pool) else { return };
+    let Some(slot) = policies.pool(index) else { return };
     let chosen = session.worker.pools.of(slot);
     let split_cookie = chosen.with_pool(|pool| {
-        let (tag, is_member) =
-            (CookieTag::of_split(split.id()), |key| pool.index_of(key).is_some());
-        let is_ambiguous = client.cookies().any(|(_, key)| !is_member(key));
-        is_ambiguous.then(|| SplitCookie {
-            tag,
-            is_current: client.cookie(Some(tag)).is_some_and(is_member),
+        let is_ambiguous = client.cookies().any(|(_, key)| pool.index_of(key).is_none());
+        (is_ambiguous || split.rolls_out_to(index)).then(|| SplitCookie {
+            tag: CookieTag::of_split(split.id()),
+            epoch: split.epoch(),
+            is_current: client.is_recorded_in(pool, split),
         })
     });
-    (affinity.split_id, affinity.split_cookie) = (Some(split.id()), split_cookie);
+    (affinity.split_id, affinity.split_cookie) = (Some(split.record_id()), split_cookie);
     routing.pool = Some(chosen);
 }
 

@@ -163,7 +163,7 @@ impl<'r> Client<'r> {
         };
         let known = self.known(&pools().next()?.1);
         let claims = pools().filter_map(|(index, pool)| {
-            let rank = self.rank(&pool, known, split.id(), now_ms)?;
+            let rank = self.rank((index, &pool), known, split, now_ms)?;
             let is_kept =
                 self.member_in(&pool, known, now_ms).is_some_and(|it| pool.keeps(it, now_ms));
             let is_unserved = !is_kept && pool.why_unserved(now_ms).is_some();
@@ -189,19 +189,29 @@ impl<'r> Client<'r> {
     /// through other rules or an earlier rollout, so the split's own record of its last choice comes first.
     fn rank(
         &self,
-        pool: &Pool,
+        (index, pool): (PoolIndex, &Pool),
         known: Option<Known>,
-        split_id: u64,
+        split: &Split,
         now_ms: u64,
     ) -> Option<(bool, u32)> {
         if let Some(known) = known {
             let idle_ms = |known| Some(pool.persistence_table().record(known, now_ms)?.idle_ms);
-            let chosen = idle_ms(known.in_split(split_id)).map(|idle_ms| (false, idle_ms));
+            let chosen = idle_ms(known.in_split(split.record_id())).map(|idle_ms| (false, idle_ms));
             return chosen.or_else(|| Some((true, idle_ms(known)?)));
         }
-        let split_tag = Some(CookieTag::of_split(split_id));
-        let own = self.cookies().zip(0..).filter(|((_, key), _)| pool.index_of(*key).is_some());
-        own.map(|((tag, _), position)| (tag != split_tag, position)).min()
+        if self.is_recorded_in(pool, split) {
+            return Some((false, 0));
+        }
+        let (_, position) =
+            self.cookies().zip(0..).find(|((_, key), _)| pool.index_of(*key).is_some())?;
+        // A rollout records the clients that it sends to its canary. Any other cookie for that pool is from earlier.
+        Some((true, if split.rolls_out_to(index) { u32::MAX } else { position }))
+    }
+
+    /// Whether the cookie of `split` names a member of `pool`.
+    pub(super) fn is_recorded_in(&self, pool: &Pool, split: &Split) -> bool {
+        let value = self.cookie(Some(CookieTag::of_split(split.id())));
+        value.is_some_and(|it| pool.index_of(it.masked(split.epoch())).is_some())
     }
 }
 

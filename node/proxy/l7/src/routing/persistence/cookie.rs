@@ -25,10 +25,12 @@ pub(crate) struct OwnCookie<'a> {
     pub(crate) options: Option<&'a PersistenceCookie>,
 }
 
-/// The cookie that records a split's choice. Only clients that have cookies for other pools need it.
+/// The cookie that records a split's choice. Only clients of a canary, and those that have cookies for other pools, need it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SplitCookie {
     pub(super) tag: CookieTag,
+    /// Masks its value.
+    pub(super) epoch: u64,
     /// Whether the client already has it, for the pool that was chosen.
     pub(super) is_current: bool,
 }
@@ -59,10 +61,11 @@ pub(crate) fn add_cookie<'a>(
         make_private(raw, fields, added);
     }
     let tag = needs_tag(session, routing).then(|| chosen.pool.cookie_tag());
-    let value = CookieCodec::encode(chosen.member.key());
-    for tag in std::iter::once(tag).chain(split.map(|split| Some(split.tag))) {
+    let key = chosen.member.key();
+    let of_split = split.map(|split| (Some(split.tag), key.masked(split.epoch)));
+    for (tag, key) in std::iter::once((tag, key)).chain(of_split) {
         let cookie = OwnCookie { name: CookieName { name, tag }, ttl_s: *ttl_s, options };
-        cookie.add_to(added, &value, session.facts.scheme == "https");
+        cookie.add_to(added, &CookieCodec::encode(key), session.facts.scheme == "https");
     }
 }
 

@@ -152,21 +152,25 @@ fn denied_ingress(
             .flat_map(|it| it.references());
         let pools =
             references.into_iter().chain(of_policies).filter(|it| it.target.kind == Kind::Pool);
-        let mut names: BTreeSet<&str> =
-            pools.filter_map(|it| closed.get(&it.target.name).copied()).collect();
-        names.retain(|name| {
-            (is_changed || changed.contains(&(Kind::MeshService, *name)))
-                && (kind != Kind::Site || !services[name].admits(&format!("{SITE_CALLER}{user}")))
+        // A site's mirrored requests arrive as ingress.
+        let calls = pools.filter_map(|it| {
+            let is_site = kind == Kind::Site && !it.pointer.ends_with("/mirror/pool");
+            Some((*closed.get(&it.target.name)?, is_site))
         });
-        for name in names {
-            let message = match kind {
-                Kind::Site => message!(
+        let mut names: BTreeSet<_> = calls.collect();
+        names.retain(|(name, is_site)| {
+            (is_changed || changed.contains(&(Kind::MeshService, *name)))
+                && (!is_site || !services[name].admits(&format!("{SITE_CALLER}{user}")))
+        });
+        for (name, is_site) in names {
+            let message = match is_site {
+                true => message!(
                     "plan.mesh_site_denied",
                     "mesh service {name} will deny its requests, because no rule there allows site/{site} or ingress",
                     name,
                     site = user
                 ),
-                _ => message!(
+                false => message!(
                     "plan.mesh_ingress_denied",
                     "mesh service {name} will deny its requests, because no rule there allows ingress",
                     name

@@ -164,6 +164,11 @@ async fn a_rule_can_allow_one_site_and_no_other_can_pass_for_it() -> Result<()> 
     super::lifecycle::ensure_no_loss(load).await?;
     let problems = shop.cluster.status().await?.problems.join("\n");
     ensure!(problems.contains("calls from site/blog") && !problems.contains("store"), "{problems}");
+
+    let mut mirroring = site("store");
+    mirroring["spec"]["routes"] = json!([{ "name": "copy", "mirror": { "pool": "orders" } }]);
+    let plan = shop.cluster.apply(&json!({ "sites": [mirroring] })).await?.plan;
+    ensure!(plan.warnings.iter().any(|it| it.contains("no rule there allows ingress")), "{plan:?}");
     Ok(())
 }
 

@@ -127,3 +127,48 @@ async fn an_idle_database_connection_does_not_delay_a_stop() -> Result<()> {
     ensure!(web.sigterm(LIMIT).await?.success() && !web.log().contains("ERROR"), "{}", web.log());
     wait_for_close(idle).await
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_standby_that_cannot_be_reached_is_reported_before_it_is_needed() -> Result<()> {
+    let shop = Shop::on_one_node().await?;
+    let origin = Origin::start(&shop.lab.host("orders-3", 27)?).await?;
+    let closed = origin.host().socket(origin.host().free_port()?);
+    let standby =
+        Sidecar::prepare(&shop.cluster, origin.host(), "orders", Some(origin.http())).await?;
+    let mut standby = standby.with(&[], &["--standby", &format!("--advertise={closed}")]);
+    standby.resume()?;
+    wait_for_reason(&shop.cluster, "orders-3", &format!("cannot connect to {closed}")).await?;
+
+    let _open = tokio::net::TcpListener::bind(closed).await?;
+    let is_cleared = |status: &ballast_model::status::ClusterStatus| {
+        !status.problems.iter().any(|it| it.contains("orders-3"))
+    };
+    shop.cluster.wait_for_status("the problem to end", LIMIT, is_cleared).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_sidecar_that_enrolls_again_takes_the_name_of_its_silent_predecessor() -> Result<()> {
+    let lab = Lab::namespaces()?;
+    let cluster = Cluster::one_node(&lab).await?;
+    let ports = Ports { shop: 80, orders: 9_001, stock: 9_002, db: 9_003 };
+    cluster.apply(&declaration(ports, 15_010, 3_600)).await?;
+    let origin = Origin::start(&lab.host("orders-1", 21)?).await?;
+    let start = || Sidecar::start(&cluster, origin.host(), "orders", Some(origin.http()));
+    let mut old = start().await?;
+    // Its port stays open, so the registry still lists it as healthy.
+    old.signal(rustix::process::Signal::STOP)?;
+    let named = async || {
+        let workloads = cluster.client().mesh_status().await.ok()?.workloads;
+        workloads.into_iter().find(|it| it.name == "orders-1")
+    };
+    wait_for("its connection to end", LIMIT, async || {
+        named().await.is_some_and(|it| it.node.is_none())
+    })
+    .await?;
+    std::fs::remove_dir_all(origin.host().dir()?.join("sidecar"))?;
+    let new = start().await?;
+    wait_for("the new sidecar to have the name", LIMIT, async || {
+        named().await.is_some_and(|it| it.address == Some(new.listen()))
+    })
+    .await
+}

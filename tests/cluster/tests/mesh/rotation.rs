@@ -13,7 +13,7 @@ use ballast_test_support::{Cluster, Lab, Sidecar, process, wait_for};
 
 use super::lifecycle::{ensure_no_loss, post};
 use super::upgrade::{Database, Queries, Session};
-use super::{LIMIT, Shop, wait_for_status};
+use super::{LIMIT, Shop, connect_to_db, wait_for_status};
 
 async fn wait_for_step(cluster: &Cluster, step: MeshCaStep) -> Result<MeshCaRotation> {
     let read = async || {
@@ -167,4 +167,33 @@ async fn a_rotation_waits_for_a_caller_that_has_lost_the_cluster() -> Result<()>
     db.caller.signal(rustix::process::Signal::CONT)?;
     wait_for_step(&db.cluster, MeshCaStep::Switched).await?;
     Queries::start(db.address).finish(20).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_forced_finish_skips_a_dead_node_but_no_running_workload() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let mut shop = Shop::start(Cluster::three_nodes(&lab).await?, lab, 3_600).await?;
+    shop.cluster.use_node(0).await?;
+    shop.cluster.nodes[1].sigkill()?;
+    let client = shop.cluster.client().clone();
+    wait_for("a leader", LIMIT, async || {
+        client.rotate_mesh_ca(&MeshCaRequest::default()).await.is_ok()
+    })
+    .await?;
+    wait_for("only the dead node to be behind", LIMIT, async || {
+        let rotation = wait_for_step(&shop.cluster, MeshCaStep::Distributing).await;
+        rotation.is_ok_and(|it| it.waiting_nodes.len() == 1 && it.waiting_workloads.is_empty())
+    })
+    .await?;
+    // It trusts both CAs, but cannot get a new certificate.
+    shop.db.signal(rustix::process::Signal::STOP)?;
+    let refusal = client.finish_mesh_ca_rotation(true).await.err().context("it is cut off")?;
+    ensure!(refusal.to_string().contains("workload db/"), "{refusal}");
+    shop.db.signal(rustix::process::Signal::CONT)?;
+    wait_for("the finish", LIMIT, async || client.finish_mesh_ca_rotation(true).await.is_ok())
+        .await?;
+    wait_for("a connection to db", LIMIT, async || {
+        connect_to_db(shop.web[0].local(shop.ports.db)).await.is_ok()
+    })
+    .await
 }

@@ -17,6 +17,7 @@ pub(crate) mod reaper;
 pub(crate) mod registrar;
 pub(crate) mod rotation;
 mod session;
+mod standbys;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -72,8 +73,22 @@ struct Connected {
     session: u64,
     status: SidecarStatus,
     certificate_expires_s: u64,
+    /// A port of a standby that this node cannot connect to.
+    unreachable: Option<SocketAddr>,
     /// Ends the session when the same workload connects again.
     replaced: CancellationToken,
+}
+
+impl Connected {
+    /// The sidecar's own status, with what this node has found.
+    fn reported_status(&self) -> SidecarStatus {
+        let mut status = self.status.clone();
+        status.health_reason = status.health_reason.or_else(|| {
+            let address = self.unreachable?;
+            Some(format!("a traffic node cannot connect to {address}, so this standby may be unable to take over; check the firewall"))
+        });
+        status
+    }
 }
 
 impl Mesh {
@@ -111,7 +126,7 @@ impl Mesh {
             error: observed.error.clone(),
             ca_generation: self.ingress.ca_generation(),
             sidecars: sidecars
-                .map(|(id, it)| (id.clone(), it.status.clone(), it.certificate_expires_s))
+                .map(|(id, it)| (id.clone(), it.reported_status(), it.certificate_expires_s))
                 .collect(),
             edges: if with_traffic {
                 observed.traffic.reports(since_epoch().as_secs())

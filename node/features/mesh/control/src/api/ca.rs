@@ -1,9 +1,11 @@
 //! Starts, finishes and cancels a rotation of the mesh's CA, and finds what still depends on the old CA.
 //!
-//! Invariant: unless it is forced, no step takes away a CA that a node, a workload or a token still needs.
+//! Invariant: no step takes away a CA that a running workload needs. Unless it is forced, that also holds for nodes, stopped
+//! workloads and tokens.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::http::Method;
 use ballast_api::base::constants::NOTE;
@@ -23,12 +25,16 @@ use ballast_model::{
     AnyDraft, CommandBody, Edit, FieldErrors, MeshSpec, Message, Precondition, Resource, Role,
     Snapshot, State, message,
 };
+use tokio::time::{Instant, sleep};
 
 use super::status::{Reports, reports};
 
 const BODY_MAX_BYTES: usize = 128 * 1024;
 /// Maximum obstacles that an error names.
 const NAMED_MAX_COUNT: usize = 5;
+/// How long a forced finish waits for workloads to get their new certificates.
+const REISSUE_LIMIT: Duration = Duration::from_secs(8);
+const REISSUE_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(super) fn routes() -> [Route; 3] {
     let admin = Access::AtLeast(Role::Admin);
@@ -134,6 +140,9 @@ async fn rotate(call: &Call) -> Answer {
 }
 
 async fn finish(call: &Call) -> Answer {
+    if call.flag("force")? {
+        switch_without_nodes(call).await?;
+    }
     let current = Current::of(&call.app, call.fresh_snapshot().await?)?;
     let Some(rotation) = current.rotation(&call.app).await else {
         return Ok(failure::no_content());
@@ -147,15 +156,16 @@ async fn finish(call: &Call) -> Answer {
         )));
     }
     let count = rotation.obstacles().count();
-    if !call.flag("force")? && (count > 0 || rotation.step != MeshCaStep::Switched) {
+    let is_forced = call.flag("force")?;
+    if !current.authorities.has_switched() || count > 0 && !is_forced {
         let named: Vec<_> =
             rotation.obstacles().take(NAMED_MAX_COUNT).map(String::as_str).collect();
-        return Err(conflict(match count {
-            0 => message!(
+        return Err(conflict(match count == 0 || is_forced {
+            true => message!(
                 "mesh.ca_not_switched",
                 "the new CA does not issue the certificates yet; try again in a few seconds"
             ),
-            _ => message!(
+            false => message!(
                 "mesh.ca_still_needed",
                 "the old CA is still needed by {named} ({count} in all); `ballastctl mesh ca status` shows what to do, or set force to cut them off",
                 named = named.join(", "),
@@ -181,6 +191,27 @@ async fn finish(call: &Call) -> Answer {
         crate::runtime::propose(&call.app.store, MeshChange::Revoke { service, workload }).await?;
     }
     Ok(response)
+}
+
+/// Begins the second step if only nodes hold up the first, and gives the workloads time to get new certificates. Skipping that
+/// step would lock out every sidecar that is not connected at this moment.
+async fn switch_without_nodes(call: &Call) -> Answer<()> {
+    let is_waiting = async |current: &Current| {
+        current.rotation(&call.app).await.is_some_and(|it| !it.waiting_workloads.is_empty())
+    };
+    let current = Current::of(&call.app, call.fresh_snapshot().await?)?;
+    let authorities = &current.authorities;
+    if !authorities.is_rotating() || authorities.has_switched() || is_waiting(&current).await {
+        return Ok(());
+    }
+    crate::runtime::rotation::switch(&call.app, current).await;
+    let deadline = Instant::now() + REISSUE_LIMIT;
+    while Instant::now() < deadline
+        && is_waiting(&Current::of(&call.app, call.fresh_snapshot().await?)?).await
+    {
+        sleep(REISSUE_POLL_INTERVAL).await;
+    }
+    Ok(())
 }
 
 async fn cancel(call: &Call) -> Answer {

@@ -10,7 +10,7 @@ use ballast_mesh::protocol::{
     Channel, ENROLLMENT_MAX_BYTES, Enrollment, FromNode, FromSidecar, Refusal, SILENCE_LIMIT,
 };
 use ballast_mesh::{Token, WorkloadId};
-use ballast_model::mesh::{Credential, MeshChange};
+use ballast_model::mesh::{Credential, MeshChange, Registration, WorkloadState};
 use ballast_model::{FieldErrors, Outcome, Rejection, State, validate};
 use ballast_policy::jwt::JwtError;
 use tokio::net::TcpStream;
@@ -18,6 +18,7 @@ use tokio::time::timeout;
 use tokio_rustls::server::TlsStream;
 
 use super::listener::Server;
+use super::reaper;
 
 /// Longest name of a workload, in bytes. It leaves room for a suffix.
 const NAME_MAX_BYTES: usize = 100;
@@ -81,6 +82,7 @@ async fn enroll(
         .issuing()
         .issue((&service, &name, id), &request.request_pem, since_epoch().as_secs(), lifetime_s)
         .map_err(invalid)?;
+    retire_predecessor(server, &snapshot.state, (&service, &name), peer).await?;
     let change = MeshChange::Enroll {
         id: id.to_string(),
         service: service.clone(),
@@ -101,6 +103,27 @@ async fn enroll(
             Ok(chain_pem)
         }
     }
+}
+
+/// Marks the workload with this name as offline if it ran on the same machine and is no longer connected. Otherwise it would
+/// keep the name, and a later drain or revocation of that name would miss the sidecar that serves.
+async fn retire_predecessor(
+    server: &Server,
+    state: &State,
+    (service, name): (&str, &str),
+    peer: SocketAddr,
+) -> Result<(), Refused> {
+    let holder = state.mesh.find(service, name).filter(|(_, it)| {
+        it.state().is_running()
+            && it.registration.address.is_some_and(|it| it.ip() == peer.ip().to_canonical())
+    });
+    let Some((id, holder)) = holder else { return Ok(()) };
+    if !reaper::connected(&server.store, state, Some(&server.traffic)).await.contains(id) {
+        let offline = Registration { state: WorkloadState::Offline, ..holder.registration.clone() };
+        let change = MeshChange::Register([(id.clone(), offline)].into());
+        super::propose(&server.store, change).await.map_err(unavailable)?;
+    }
+    Ok(())
 }
 
 fn by_token(state: &State, token: &Token, request: &Enrollment) -> Result<Applicant, Refused> {

@@ -25,7 +25,7 @@ use tokio_rustls::server::TlsStream;
 use tokio_util::sync::CancellationToken;
 
 use super::feed::Feeds;
-use super::{TrafficNode, enrollment, session};
+use super::{TrafficNode, enrollment, session, standbys};
 
 /// Maximum connections that are in their handshake or enrolling.
 const ANONYMOUS_MAX_COUNT: usize = 1_024;
@@ -62,7 +62,12 @@ pub(crate) async fn serve(store: Store, traffic: Arc<TrafficNode>, stop: Cancell
             feeds: Feeds::default(),
             anonymous: Limits::new(ANONYMOUS_MAX_COUNT, |_| ANONYMOUS_PER_SOURCE_MAX_COUNT),
         };
-        accept(&Arc::new(server), &stop).await;
+        let server = Arc::new(server);
+        // Cancel-safe: the probes only open connections, and never end.
+        tokio::select! {
+            () = accept(&server, &stop) => {}
+            () = standbys::watch(&traffic.mesh) => {}
+        }
         *traffic.mesh.observed() = super::Observed::default();
     }
 }

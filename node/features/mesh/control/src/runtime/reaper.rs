@@ -72,7 +72,7 @@ pub(crate) async fn run(store: Store, traffic: Option<Arc<TrafficNode>>, stop: C
 }
 
 /// The IDs of the workloads that are connected to any node.
-async fn connected(
+pub(super) async fn connected(
     store: &Store,
     state: &State,
     traffic: Option<&TrafficNode>,

@@ -75,6 +75,7 @@ pub(super) async fn serve(
         session: number,
         status: bounded(status),
         certificate_expires_s: identity.not_after_s,
+        unreachable: None,
         replaced: replaced.clone(),
     };
     let mesh = &server.traffic.mesh;

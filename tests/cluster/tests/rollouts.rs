@@ -306,6 +306,25 @@ async fn a_promotion_keeps_sessions_and_outlasts_a_routine_apply() -> Result<()>
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_abort_outlasts_the_rollback_of_a_confirmed_commit() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let mut shop = Shop::start(Cluster::one_node(&lab).await?, |_| {}).await?;
+    shop.roll_out().await?;
+    shop.wait_until(|it| it.state == RolloutState::Running).await?;
+    shop.control(RolloutAction::Advance).await?;
+    shop.control(RolloutAction::Advance).await?;
+    shop.file["sites"][0]["spec"]["domains"] = json!(["*", "shop.test"]);
+    let (client, mut options) = (shop.cluster.client(), ballast_client::ApplyOptions::default());
+    options.confirm_within_ms = Some(600_000);
+    client.apply_with(&shop.file, &options).await?;
+    shop.control(RolloutAction::Abort).await?;
+    client.undo(client.unconfirmed().await?.first().context("no change waits")?.change).await?;
+    let site = client.get::<ballast_model::SiteSpec>("shop").await?.spec;
+    ensure!(site.pool == "v1" && site.domains == ["*"], "{site:?}");
+    shop.wait_until(|it| it.state == RolloutState::Aborted).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_canary_without_an_available_member_gets_no_traffic() -> Result<()> {
     let lab = Lab::loopback()?;
     let mut shop = Shop::start(Cluster::one_node(&lab).await?, |_| {}).await?;

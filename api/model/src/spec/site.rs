@@ -408,7 +408,7 @@ impl Spec for SiteSpec {
     }
 
     fn inherit(&mut self, previous: &Self) {
-        self.inherit_rollout(previous.rollout.as_deref());
+        self.inherit_rollout(Some(previous));
     }
 
     fn inherit_nothing(&mut self) {

@@ -297,7 +297,11 @@ impl SiteSpec {
     }
 
     /// Keeps the stored rollout, unless this document has a newer one or has moved the target to another pool.
-    pub(super) fn inherit_rollout(&mut self, stored: Option<&Rollout>) {
+    pub(super) fn inherit_rollout(&mut self, site: Option<&Self>) {
+        if let Some(site) = site {
+            self.update_outdated_pool(site);
+        }
+        let stored = site.and_then(|it| it.rollout.as_deref());
         let given = self.rollout.take();
         let is_given = given.is_some();
         let newer =
@@ -314,18 +318,36 @@ impl SiteSpec {
         }
     }
 
+    /// A copy from before the rollout's last change, such as the one that a confirmed commit restores, names the pool of
+    /// that time. Nobody has chosen that pool, so it must not undo an abort or a promotion.
+    fn update_outdated_pool(&mut self, stored: &Self) {
+        let (Some(old), Some(new)) = (&self.rollout, &stored.rollout) else { return };
+        let route = new.settings.route.as_deref();
+        let is_outdated = old.changed_at_ms < new.changed_at_ms
+            && old.state != RolloutState::Finished
+            && (&old.settings.route, &old.stable_pool) == (&new.settings.route, &new.stable_pool)
+            && self.pool_of(route) == Some(old.named_pool());
+        if let Some(pool) = stored.pool_of(route).filter(|_| is_outdated) {
+            self.set_pool(route, pool.clone());
+        }
+    }
+
     fn attach(&mut self, rollout: Box<Rollout>) {
-        let pool = rollout.named_pool().clone();
-        match &rollout.settings.route {
-            _ if rollout.state == RolloutState::Finished => {}
+        if rollout.state != RolloutState::Finished {
+            self.set_pool(rollout.settings.route.as_deref(), rollout.named_pool().clone());
+        }
+        self.rollout = Some(rollout);
+    }
+
+    fn set_pool(&mut self, route: Option<&str>, pool: String) {
+        match route {
             None => self.pool = pool,
             Some(name) => {
-                if let Some(route) = self.routes.iter_mut().find(|it| it.name == *name) {
+                if let Some(route) = self.routes.iter_mut().find(|it| it.name == name) {
                     route.action = Action::Pool(pool);
                 }
             }
         }
-        self.rollout = Some(rollout);
     }
 }
 

@@ -50,6 +50,30 @@ fn a_document_that_was_read_earlier_does_not_undo_a_rollback() {
 }
 
 #[test]
+fn no_earlier_copy_undoes_any_later_change_of_a_rollout() {
+    use RolloutState as S;
+    let histories = [
+        &[S::Running, S::Promoted, S::Aborted, S::Finished][..],
+        &[S::Paused, S::Promoted, S::Finished],
+        &[S::Promoted, S::Aborted, S::Preparing, S::Promoted],
+        &[S::Running, S::RolledBack, S::Preparing, S::Promoted, S::Finished],
+    ];
+    for route in [None, Some("api")] {
+        for history in histories {
+            let mut copies = vec![stored(route, history[0])];
+            for state in &history[1..] {
+                let mut site = copies[copies.len() - 1].clone();
+                site.set_rollout(site.rollout.clone().unwrap().with_state(*state), 0);
+                for copy in &copies {
+                    assert_eq!(written(copy.clone(), &site), site, "{history:?}");
+                }
+                copies.push(site);
+            }
+        }
+    }
+}
+
+#[test]
 fn a_file_that_names_another_pool_ends_the_rollout() {
     for state in [RolloutState::Running, RolloutState::Promoted] {
         for pool in ["v2", "v3"] {

@@ -24,6 +24,8 @@ use crate::periods::{self, Periods};
 const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 /// How long before its deadline an undecided change is rolled back here, so that the rollback has the evidence.
 const LAST_CHECK: Duration = Duration::from_secs(5);
+/// Cache hits say nothing about the members, so this many other requests are needed.
+const UNCACHED_MIN_COUNT: u64 = 30;
 
 /// Runs until it is canceled. It sleeps while no such change is waiting.
 pub(crate) async fn run(app: &App) {
@@ -167,7 +169,9 @@ fn judge(
     if let Some((resource, periods)) = measured.iter().find(|it| it.1.has_collapsed()) {
         return Err(failed(CheckFailure::Traffic, Some(resource), &periods.sample()));
     }
-    let is_undecided = decide(&settings, &sum) != Verdict::Pass;
+    let cached_count: u64 = measured.iter().map(|it| it.1.after.cached_count).sum();
+    let is_undecided = decide(&settings, &sum) != Verdict::Pass
+        || sum.canary.request_count.saturating_sub(cached_count) < UNCACHED_MIN_COUNT;
     let cause = obstacle.or(is_undecided.then_some(CheckFailure::Inconclusive));
     cause.map_or(Ok(()), |cause| Err(failed(cause, None, &sum)))
 }
@@ -184,6 +188,7 @@ mod tests {
         Period {
             counts: Counts { request_count, error_count, refused_count, ..Counts::default() },
             success_count,
+            cached_count: 0,
             sampled_s: 60,
         }
     }
@@ -217,6 +222,17 @@ mod tests {
     }
 
     #[test]
+    fn cache_hits_alone_confirm_nothing() {
+        for (cached_count, expected) in [(5_000, Some(CheckFailure::Inconclusive)), (4_900, None)] {
+            let site = ResourceRef { kind: Kind::Site, name: "shop".to_owned() };
+            let period = Period { cached_count, ..minute([5_000, 0, 0]) };
+            let periods =
+                Periods { before: period, after: period, duration_s: 60, is_narrowed: false };
+            assert_eq!(judge(&[(site, periods)], 120, None).err().map(|it| it.cause), expected);
+        }
+    }
+
+    #[test]
     fn a_change_is_confirmed_only_if_no_site_suffers() {
         let (busy, idle) = ([50_000, 0, 0], [0; 3]);
         assert_eq!(cause(&[(busy, busy), (idle, idle)], None), None);
@@ -229,6 +245,7 @@ mod tests {
             Some(CheckFailure::Errors)
         );
         assert_eq!(cause(&[(idle, [0, 0, 50])], None), Some(CheckFailure::Errors));
+        assert_eq!(cause(&[(idle, [10, 500, 0])], None), Some(CheckFailure::Traffic));
         assert_eq!(
             cause(&[(busy, busy), ([200, 0, 0], [0, 200, 0])], None),
             Some(CheckFailure::Errors)

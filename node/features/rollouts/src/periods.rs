@@ -41,6 +41,8 @@ pub(crate) struct Period {
     pub(crate) counts: Counts,
     /// Requests with a status below 400, or connections that did not fail.
     pub(crate) success_count: u64,
+    /// Requests that the cache has served without asking a member.
+    pub(crate) cached_count: u64,
     /// The time that the nodes have sampled, added up.
     pub(crate) sampled_s: u64,
 }
@@ -79,7 +81,12 @@ impl Periods {
         if self.is_narrowed {
             least = least.max(NARROWED_MIN_SHARE * expected - 2.0 * expected.sqrt());
         }
+        // A new site may have taken its clients from a wildcard site, where they succeeded.
+        let is_new_and_refusing = before.counts.request_count == 0
+            && after.counts.request_count as f64 >= EXPECTED_MIN_COUNT
+            && after.success_count < after.counts.request_count / 2;
         expected >= EXPECTED_MIN_COUNT && (after.success_count as f64) < least
+            || is_new_and_refusing
             || has_stopped(|it| it.success_count)
             || has_stopped(|it| it.success_count.saturating_sub(it.counts.redirect_count))
     }
@@ -195,7 +202,12 @@ fn add_up(columns: &Columns, is_http: bool, has_step: impl Fn(usize) -> bool) ->
             .sum();
         let request_count = sum(names::CONNECTIONS_OPENED).max(error_count);
         let counts = Counts { request_count, error_count, ..Counts::default() };
-        return Period { counts, success_count: request_count - error_count, sampled_s };
+        return Period {
+            counts,
+            success_count: request_count - error_count,
+            cached_count: 0,
+            sampled_s,
+        };
     }
     let responses =
         |classes: &[&str]| classes.iter().map(|it| of(names::RESPONSES, it)).sum::<u64>();
@@ -212,7 +224,8 @@ fn add_up(columns: &Columns, is_http: bool, has_step: impl Fn(usize) -> bool) ->
         }),
         sum_us: of(names::LATENCY, names::SUM),
     };
-    Period { counts, success_count, sampled_s }
+    let cached_count = of(names::CACHE, "hit") + of(names::CACHE, "stale");
+    Period { counts, success_count, cached_count, sampled_s }
 }
 
 #[cfg(test)]

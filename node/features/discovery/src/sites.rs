@@ -13,7 +13,7 @@ use ballast_model::spec::discovery_source::{CONTROLLER, LabelSites, is_edited};
 use ballast_model::spec::site::{ANY_DOMAIN, covers};
 use ballast_model::{
     AnyDraft, Config, Draft, Edit, FieldErrors, Kind, Message, PoolService, PoolSpec, Precondition,
-    Rejection, Resource, SiteSpec, Spec, message,
+    Rejection, Resource, ResourceRef, SiteSpec, Spec, message,
 };
 
 pub(crate) mod task;
@@ -225,6 +225,13 @@ fn refusal(
             && site.spec.domains.iter().any(|it| it != ANY_DOMAIN && covers(it, domain))
     });
     other.map(|it| match is_own(&it.labels) {
+        true if is_customized(config, &it.name) => message!(
+            "discovery.domain_of_edited_site",
+            "{domain} belongs to site {site}, which has been edited; to keep its settings, label the containers with \
+             ballast.service={site}",
+            domain,
+            site = it.name
+        ),
         true => message!(
             "discovery.domain_of_label_site",
             "{domain} belongs to site {site}; to move it, remove that site's containers, and delete the site",
@@ -235,7 +242,7 @@ fn refusal(
     })
 }
 
-/// Refuses a new site for containers that someone has put into a pool, whose site may have protections. An existing site
+/// Refuses a new site for containers that are already served through a pool, where they may be protected. An existing site
 /// is refused only if it has no protections and that pool's site has some.
 fn bypass(config: &Config, service: &str, source: &str) -> Option<Message> {
     let url = |name: &str| config.discovery_sources.get(name).map(|it| &it.spec.url);
@@ -249,8 +256,12 @@ fn bypass(config: &Config, service: &str, source: &str) -> Option<Message> {
             .flat_map(|it| it.spec.references())
             .any(|it| it.target.kind == Kind::Pool && it.target.name == pool)
     };
+    let is_used = |pool: &str| {
+        !config.referrers(&ResourceRef { kind: Kind::Pool, name: pool.to_owned() }).is_empty()
+    };
     let pool = config.pools.iter().find(|pool| {
-        pool.spec.services.iter().any(is_same) && (is_new || is_open && is_protected(&pool.name))
+        pool.spec.services.iter().any(is_same)
+            && (is_new && is_used(&pool.name) || is_open && is_protected(&pool.name))
     })?;
     let resource = Message::resource(Kind::Pool, &pool.name);
     Some(match is_new {

@@ -31,6 +31,7 @@ fn config() -> Config {
         (Kind::DiscoverySource, source("b", "*.test")),
         (Kind::DiscoverySource, source("c", "*.c.test")),
         (Kind::Pool, json!({ "name": "pay", "spec": { "services": [{ "source": "b", "service": "payroll" }] } })),
+        (Kind::Site, json!({ "name": "pay", "spec": { "domains": ["pay.example"], "virtual_servers": ["http"], "pool": "pay" } })),
     ]
     .into_iter()
     .fold(Config::default(), |config, (kind, document)| with(&config, kind, document))
@@ -68,6 +69,8 @@ fn a_site_is_withdrawn_when_another_site_protects_its_containers() {
     let pool = json!({ "services": [{ "source": "a", "service": "blog" }] });
     let config = with(&config, Kind::Pool, json!({ "name": "staff", "spec": pool }));
     assert_eq!(apply(&config, &claims, true).1.len(), 0, "a pool alone protects nothing");
+    let (deleted, _) = apply(&config, &[], true);
+    assert_eq!(domains(&apply(&deleted, &claims, true).0, "blog"), "blog.test");
     let site = json!({
         "domains": ["staff.test"], "virtual_servers": ["http"], "pool": "staff",
         "protections": [{ "name": "office", "allow_sources": ["192.0.2.0/24"] }],
@@ -187,7 +190,8 @@ fn an_edited_site_keeps_its_settings_and_is_never_deleted() {
     let mut document = json!(config.sites.get("shop").unwrap().to_draft());
     document["spec"]["body_max_bytes"] = 5.into();
     let (config, _) = apply(&with(&config, Kind::Site, document), &["a shop www.test"], true);
-    let (config, _) = apply(&config, &[], true);
+    let (config, refusals) = apply(&config, &["a renamed www.test"], true);
+    assert_eq!(refusals, ["discovery.domain_of_edited_site"]);
     assert_eq!(
         (&*domains(&config, "shop"), config.sites.get("shop").unwrap().spec.body_max_bytes),
         ("www.test", Some(5))

@@ -5,8 +5,11 @@ use std::net::Ipv4Addr;
 use anyhow::{Context, Result, ensure};
 use ballast_client::{Client, ClientError, HistoryQuery, MemberAction, WriteOptions};
 use ballast_model::{AdminState, Failback, NodeRole, PoolSpec, TrafficGroupSpec};
-use ballast_test_support::{Load, LoadOptions, NodeOptions, Segment, process, programs, wait_for};
+use ballast_test_support::{
+    Load, LoadOptions, NodeOptions, Segment, Sidecar, process, programs, wait_for,
+};
 use ballast_tests_failover::{LIMIT, PORT, RETURN_LIMIT, VRID, World, fetch};
+use serde_json::json;
 
 /// Adds a group that lists both traffic nodes, and returns its address once both can own it.
 async fn floating(world: &World) -> Result<Ipv4Addr> {
@@ -231,6 +234,17 @@ async fn a_survivor_keeps_its_address_against_a_dropped_node_that_still_runs() -
 async fn a_wait_with_a_quorum_fails_while_the_owner_is_cut_off() -> Result<()> {
     let world = World::start(2).await?;
     let vip = floating(&world).await?;
+    let server =
+        json!({"protocol": "http", "addresses": [vip], "ports": [PORT + 1], "pool": "app"});
+    let mesh = json!({
+        "meshes": [{"name": "main", "spec": {"trust_domain": "shop.test"}}],
+        "pools": [{"name": "app", "spec": {}}],
+        "mesh_services": [{"name": "app", "spec": {"pools": ["app"], "allow": [{"from": ["ingress"]}]}}],
+        "virtual_servers": [{"name": "app", "spec": server}],
+    });
+    world.cluster.apply(&mesh).await?;
+    let app = &world.origins[1];
+    let _sidecar = Sidecar::start(&world.cluster, app.host(), "app", Some(app.http())).await?;
     let owner = world.wait_for_settled_owner(vip).await?;
     let (cut_off, client) = (&world.cluster.nodes[owner], world.cluster.client_of(1 - owner));
     cut_off.host().link_down(Segment::Cluster)?;
@@ -242,6 +256,14 @@ async fn a_wait_with_a_quorum_fails_while_the_owner_is_cut_off() -> Result<()> {
     let (action, options) = (MemberAction::ForceOffline, WriteOptions::new().wait_applied());
     let failed = client.member_action("web", "origin-1", action, &options).await;
     expect_error(failed, "owner_not_updated", &format!("send the change to {}", cut_off.name()))?;
+    let not_reached = format!("has not reached {}", cut_off.name());
+    let drained = client.drain_workload("app", app.name(), true).await;
+    expect_error(drained, "owner_not_updated", &not_reached)?;
+    expect_error(
+        client.revoke_workload("app", app.name()).await,
+        "owner_not_updated",
+        &not_reached,
+    )?;
     world.cluster.client_of(owner).member_action("web", "origin-1", action, &options).await?;
     expect_only_second_origin(&world, vip).await
 }

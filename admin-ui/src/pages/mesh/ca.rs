@@ -63,7 +63,10 @@ fn steps(current: MeshCaStep) -> AnyView {
 
 fn obstacles(rotation: MeshCaRotation) -> AnyView {
     let lists = [
-        (rotation.waiting_nodes, tr!("Waiting for these nodes. Start them if they are down:")),
+        (
+            rotation.waiting_nodes,
+            tr!("Waiting for these nodes. Start them, or remove those that are gone:"),
+        ),
         (
             rotation.waiting_workloads,
             tr!("Waiting for these workloads. Their sidecars must be connected and up to date:"),

@@ -152,7 +152,7 @@ impl Mesh {
             Self::Denied => match client.mesh_status().await?.denied {
                 denied if output.is_json() => output.json(&denied),
                 denied if denied.is_empty() => {
-                    output.print("No calls of the last hour lack a rule.")
+                    output.print("No calls of the last hour lack a rule. A node forgets them when it is restarted or upgraded.")
                 }
                 denied => output.print(&render::denied(&denied).render(output.colours())),
             },
@@ -172,6 +172,7 @@ impl Mesh {
                     client.drain_workload(&workload.service, &workload.workload, force).await;
                 drained
                     .map_err(|error| Failure::from(error).with_hint("not_able", "add --force"))?;
+                workload.warn_of_disconnected_callers(&client).await?;
                 if wait {
                     workload.wait_until_idle(&client, wait_timeout_s).await?;
                 }
@@ -183,6 +184,7 @@ impl Mesh {
             }
             Self::Revoke(workload) => {
                 client.revoke_workload(&workload.service, &workload.workload).await?;
+                workload.warn_of_disconnected_callers(&client).await?;
                 workload.report(context, "revoked")
             }
         }
@@ -190,6 +192,26 @@ impl Mesh {
 }
 
 impl Workload {
+    /// A sidecar that has lost the cluster keeps calling the workloads that it knows.
+    async fn warn_of_disconnected_callers(&self, client: &Client) -> Result<(), Failure> {
+        let status = client.mesh_status().await?;
+        let is_caller =
+            |name: &str| status.edges.iter().any(|it| it.from == name && it.to == self.service);
+        let disconnected = status.workloads.iter().filter(|it| {
+            // One that has stopped in order has no health reason.
+            it.node.is_none()
+                && !it.drained
+                && (it.state.is_running() || it.health_reason.is_some())
+        });
+        for caller in disconnected.filter(|it| is_caller(&it.service)) {
+            output::note(&safe(&format!(
+                "warning: {}/{} is not connected to the cluster; if it is running, it may still call this workload",
+                caller.service, caller.name
+            )));
+        }
+        Ok(())
+    }
+
     async fn wait_until_idle(&self, client: &Client, timeout_s: u32) -> Result<(), Failure> {
         let (mut idle_s, mut shown) = (0, None);
         for _ in 0..timeout_s.saturating_add(IDLE_S) {

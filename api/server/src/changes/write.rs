@@ -33,6 +33,8 @@ pub(crate) mod checks;
 mod owners;
 pub(crate) mod pending;
 
+pub use owners::silent_owners;
+
 /// How long `?wait=applied` waits unless told otherwise, in ms.
 pub(crate) const WAIT_DEFAULT_MS: u64 = 10_000;
 /// How long it may be told to wait, in ms.

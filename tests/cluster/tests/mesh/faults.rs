@@ -5,6 +5,7 @@ use ballast_model::mesh::WorkloadState;
 use ballast_test_support::{Cluster, Lab, Origin, Sidecar, process, wait_for};
 use serde_json::json;
 
+use super::upgrade::Database;
 use super::{LIMIT, Ports, Shop, connect_to_db, declaration, status_of, wait_for_close};
 
 async fn wait_for_reason(cluster: &Cluster, workload: &str, reason: &str) -> Result<()> {
@@ -138,6 +139,10 @@ async fn a_standby_that_cannot_be_reached_is_reported_before_it_is_needed() -> R
     let mut standby = standby.with(&[], &["--standby", &format!("--advertise={closed}")]);
     standby.resume()?;
     wait_for_reason(&shop.cluster, "orders-3", &format!("cannot connect to {closed}")).await?;
+    let client = shop.cluster.client();
+    client.drain_workload("orders", "orders-1", false).await?;
+    let refused = client.drain_workload("orders", "orders-2", false).await;
+    ensure!(refused.is_err_and(|it| it.to_string().contains("last healthy workload")));
 
     let _open = tokio::net::TcpListener::bind(closed).await?;
     let is_cleared = |status: &ballast_model::status::ClusterStatus| {
@@ -171,4 +176,13 @@ async fn a_sidecar_that_enrolls_again_takes_the_name_of_its_silent_predecessor()
         named().await.is_some_and(|it| it.address == Some(new.listen()))
     })
     .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn sidecars_that_use_the_former_port_of_the_mesh_are_reported() -> Result<()> {
+    let db = Database::start().await?;
+    let spec =
+        json!({ "trust_domain": "shop.test", "port": db.cluster.nodes[0].host().free_port()? });
+    db.cluster.apply(&json!({ "meshes": [{ "name": "main", "spec": spec }] })).await?;
+    wait_for_reason(&db.cluster, "db-1", "the mesh's port has changed").await
 }

@@ -156,6 +156,9 @@ async fn a_rotation_waits_for_a_caller_that_has_lost_the_cluster() -> Result<()>
     let mut db = Database::start().await?;
     db.caller.signal(rustix::process::Signal::STOP)?;
     db.caller.wait_for_state(&db.cluster, WorkloadState::Offline).await?;
+    let notes = db.cluster.ctl().notes(&["mesh", "drain", "db", "db-1", "--force"]).await?;
+    ensure!(notes.contains("web/web-1 is not connected"), "{notes}");
+    db.cluster.client().enable_workload("db", "db-1").await?;
     db.cluster.client().rotate_mesh_ca(&MeshCaRequest::default()).await?;
     wait_for("only the caller to be behind", LIMIT, async || {
         let rotation = wait_for_step(&db.cluster, MeshCaStep::Distributing).await;
@@ -170,26 +173,45 @@ async fn a_rotation_waits_for_a_caller_that_has_lost_the_cluster() -> Result<()>
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_forced_finish_skips_a_dead_node_but_no_running_workload() -> Result<()> {
+async fn a_rotation_waits_for_a_caller_that_has_started_without_the_cluster() -> Result<()> {
+    let mut db = Database::start().await?;
+    Queries::start(db.address).finish(1).await?;
+    db.caller.sigterm(LIMIT).await?;
+    db.caller.wait_for_state(&db.cluster, WorkloadState::Offline).await?;
+    let closed = db.caller.host().socket(db.caller.host().free_port()?);
+    db.caller.set_server(closed);
+    db.caller.resume()?;
+    wait_for("the local port", LIMIT, async || {
+        tokio::net::TcpStream::connect(db.address).await.is_ok()
+    })
+    .await?;
+    let queries = Queries::start(db.address);
+    let is_reported = |status: &ballast_model::status::ClusterStatus| {
+        status.problems.iter().any(|it| it.contains("web-1") && it.contains("cannot reach"))
+    };
+    db.cluster.wait_for_status("the caller to be reported", LIMIT, is_reported).await?;
+    db.cluster.client().rotate_mesh_ca(&MeshCaRequest::default()).await?;
+    wait_for("only the caller to be behind", LIMIT, async || {
+        let rotation = wait_for_step(&db.cluster, MeshCaStep::Distributing).await;
+        rotation.is_ok_and(|it| it.waiting_workloads == ["web/web-1"])
+    })
+    .await?;
+    queries.finish(20).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_forced_finish_waits_until_a_silent_node_is_removed() -> Result<()> {
     let lab = Lab::loopback()?;
     let mut shop = Shop::start(Cluster::three_nodes(&lab).await?, lab, 3_600).await?;
-    shop.cluster.use_node(0).await?;
     shop.cluster.nodes[1].sigkill()?;
     let client = shop.cluster.client().clone();
     wait_for("a leader", LIMIT, async || {
         client.rotate_mesh_ca(&MeshCaRequest::default()).await.is_ok()
     })
     .await?;
-    wait_for("only the dead node to be behind", LIMIT, async || {
-        let rotation = wait_for_step(&shop.cluster, MeshCaStep::Distributing).await;
-        rotation.is_ok_and(|it| it.waiting_nodes.len() == 1 && it.waiting_workloads.is_empty())
-    })
-    .await?;
-    // It trusts both CAs, but cannot get a new certificate.
-    shop.db.signal(rustix::process::Signal::STOP)?;
     let refusal = client.finish_mesh_ca_rotation(true).await.err().context("it is cut off")?;
-    ensure!(refusal.to_string().contains("workload db/"), "{refusal}");
-    shop.db.signal(rustix::process::Signal::CONT)?;
+    ensure!(refusal.to_string().contains("may be serving"), "{refusal}");
+    client.remove_node("node-2").await?;
     wait_for("the finish", LIMIT, async || client.finish_mesh_ca_rotation(true).await.is_ok())
         .await?;
     wait_for("a connection to db", LIMIT, async || {

@@ -1,7 +1,7 @@
 //! `ballastctl mesh ca`: shows and rotates the mesh's CA.
 
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use ballast_client::Client;
 use ballast_model::mesh::{MeshCaRequest, MeshCaRotation, MeshCaStep, MeshStatus};
@@ -31,7 +31,7 @@ pub(crate) enum Ca {
     },
     /// Stop trusting the old CA
     Finish {
-        /// Finish even if nodes, stopped workloads or tokens still need the old CA. Revokes those workloads
+        /// Finish even if stopped workloads or tokens still need the old CA. Revokes those workloads
         #[arg(long)]
         force: bool,
     },
@@ -57,7 +57,11 @@ impl Ca {
                     !has_switched_within(&client, wait_timeout_s).await? && wait_timeout_s > 0;
             }
             Self::Finish { force } => {
+                let rotation = client.mesh_status().await?.ca_rotation;
                 client.finish_mesh_ca_rotation(force).await?;
+                for workload in rotation.iter().flat_map(|it| &it.stopped_workloads) {
+                    note(&format!("revoked {}; it needs a new token", safe(workload)));
+                }
                 note(
                     "note: take a new backup; sidecars do not trust the CA in a backup from before the rotation",
                 );
@@ -98,14 +102,15 @@ fn read(file: &Path) -> Result<String, Failure> {
 }
 
 async fn has_switched_within(client: &Client, timeout_s: u32) -> Result<bool, Failure> {
+    let deadline = Instant::now() + Duration::from_secs(timeout_s.into());
     let mut shown = String::new();
-    for _ in 0..timeout_s {
+    while Instant::now() < deadline {
         let rotation = client.mesh_status().await?.ca_rotation;
         let Some(rotation) = rotation.filter(|it| it.step != MeshCaStep::Switched) else {
             return Ok(true);
         };
         let count = rotation.waiting_nodes.len() + rotation.waiting_workloads.len();
-        let progress = format!("{}: {count} nodes and workloads left", step(&rotation));
+        let progress = format!("{} (nodes and workloads left: {count})", step(&rotation));
         if progress != shown {
             note(&progress);
         }
@@ -138,7 +143,10 @@ fn render(status: &MeshStatus) -> String {
         lines.push(format!("Old CA:         {}", rotation.old_ca_fingerprint));
         lines.push(format!("Rotation:       {}", step(rotation)));
         let lists = [
-            (&rotation.waiting_nodes, "Waiting for these nodes; start them if they are down:"),
+            (
+                &rotation.waiting_nodes,
+                "Waiting for these nodes; start them, or remove those that are gone:",
+            ),
             (
                 &rotation.waiting_workloads,
                 "Waiting for these workloads; their sidecars must be connected and up to date. Revoke any that no longer exist:",

@@ -11,6 +11,8 @@ use ballast_model::status::{NodeReport, NodeStatus};
 use ballast_model::{Config, Kind, Resource, ResourceRef, TrafficGroupSpec, message};
 
 use crate::base::failure::{Answer, Failure};
+use crate::context::app::App;
+use crate::peers::reports::reports;
 
 type Group = Resource<TrafficGroupSpec>;
 
@@ -89,6 +91,18 @@ pub(super) fn check_action_updated(
         "The change did not reach a node that gets the traffic",
         detail,
     ))
+}
+
+/// The nodes that serve one of `pools`, but do not respond to the cluster. They cannot have got a recent change.
+pub async fn silent_owners(app: &App, pools: &[String]) -> Vec<String> {
+    let snapshot = app.snapshot();
+    let config = &snapshot.state.config;
+    let groups: Vec<_> = pools.iter().flat_map(|it| groups_of(config, &pool_named(it))).collect();
+    if groups.is_empty() {
+        return Vec::new();
+    }
+    let reports = reports(app, config).await;
+    lacking(&groups, &reports, |_| true).into_iter().map(str::to_owned).collect()
 }
 
 /// The owners of `groups` that lack a change.

@@ -135,21 +135,40 @@ async fn change(call: &Call, change: MeshChange) -> Answer {
 
 async fn revoke(call: &Call) -> Answer {
     let snapshot = call.fresh_snapshot().await?;
-    let Workload { service, name, .. } = workload(call, &snapshot)?;
-    change(call, MeshChange::Revoke { service: service.clone(), workload: name.clone() }).await
+    let workload = workload(call, &snapshot)?;
+    let revocation =
+        MeshChange::Revoke { service: workload.service.clone(), workload: workload.name.clone() };
+    change_workload(call, workload, revocation).await
+}
+
+/// Makes a change to `workload`, and fails if a node that sends it requests cannot know of the change.
+async fn change_workload(call: &Call, workload: &Workload, edit: MeshChange) -> Answer {
+    let response = change(call, edit).await?;
+    let snapshot = call.app.snapshot();
+    let pools: Vec<_> =
+        workload.memberships(&snapshot.state.config).map(|it| it.pool.clone()).collect();
+    let owners = write::silent_owners(&call.app, &pools).await;
+    if owners.is_empty() {
+        return Ok(response);
+    }
+    let detail = message!(
+        "mesh.owner_not_updated",
+        "the change is stored, but has not reached {owners}, which sends requests to the workload; reconnect that node, or power it off",
+        owners = owners.join(", ")
+    );
+    let title = "The change did not reach a node that gets the traffic";
+    Err(Failure::new(424, "owner_not_updated", title, detail))
 }
 
 async fn set_drained(call: &Call, drained: bool) -> Answer {
     let snapshot = call.fresh_snapshot().await?;
-    let (workload, registry) = (workload(call, &snapshot)?, &snapshot.state.mesh);
+    let workload = workload(call, &snapshot)?;
     let Workload { service, name, .. } = workload;
     if drained
         && !call.flag("force")?
         && takes_calls(workload)
         && let Some(pool) = &workload.registration.pool
-        && !registry.workloads.values().any(|it| {
-            it.name != *name && takes_calls(it) && it.registration.pool.as_ref() == Some(pool)
-        })
+        && !has_substitute(&call.app, &snapshot.state, workload).await
     {
         let detail = message!(
             "mesh.last_workload",
@@ -159,11 +178,28 @@ async fn set_drained(call: &Call, drained: bool) -> Answer {
         );
         return Err(Failure::new(409, "not_able", "Last healthy workload", detail));
     }
-    change(
+    change_workload(
         call,
+        workload,
         MeshChange::SetDrained { service: service.clone(), workload: name.clone(), drained },
     )
     .await
+}
+
+/// Whether another workload of its pool would take its calls. A standby does not count while it is reported as unhealthy.
+async fn has_substitute(app: &App, state: &ballast_model::State, workload: &Workload) -> bool {
+    let others = state.mesh.workloads.iter().filter(|(_, it)| {
+        it.name != workload.name
+            && takes_calls(it)
+            && it.registration.pool == workload.registration.pool
+    });
+    let others: Vec<_> = others.collect();
+    if others.iter().any(|(_, it)| !it.registration.standby) {
+        return true;
+    }
+    let reports = status::reports(app, &state.config, |_| false).await;
+    let sidecars = || reports.iter().flat_map(|it| &it.1).flat_map(|it| &it.sidecars);
+    others.iter().any(|(id, _)| sidecars().all(|it| it.0 != **id || it.1.health_reason.is_none()))
 }
 
 fn shown(id: &str, token: &EnrollmentToken) -> MeshToken {

@@ -24,7 +24,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use ballast_clock::{now_ms, since_epoch};
-use ballast_mesh::protocol::{NodeReport, SidecarStatus};
+use ballast_mesh::protocol::{HEARTBEAT_INTERVAL, NodeReport, SidecarStatus};
 use ballast_mesh::{Authorities, Credentials, TrafficWindow};
 use ballast_model::mesh::MeshChange;
 use ballast_model::{Command, CommandBody, Config, Origin, Outcome, Snapshot};
@@ -32,6 +32,7 @@ use ballast_raft_store::{ClusterKey, ProposeError, Store};
 use ballast_virtual_servers::ProviderMap;
 use ballast_workers::AnyAddress;
 use tokio::sync::{Notify, watch};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 /// What the mesh needs from a traffic node.
@@ -65,6 +66,8 @@ struct Observed {
     /// By workload ID.
     sidecars: BTreeMap<String, Connected>,
     traffic: TrafficWindow,
+    /// When a sidecar last reported a connection from each workload that is registered as offline.
+    offline_callers: BTreeMap<String, Instant>,
 }
 
 struct Connected {
@@ -73,6 +76,8 @@ struct Connected {
     session: u64,
     status: SidecarStatus,
     certificate_expires_s: u64,
+    /// The node's port that it has connected to.
+    port: u16,
     /// A port of a standby that this node cannot connect to.
     unreachable: Option<SocketAddr>,
     /// Ends the session when the same workload connects again.
@@ -81,11 +86,15 @@ struct Connected {
 
 impl Connected {
     /// The sidecar's own status, with what this node has found.
-    fn reported_status(&self) -> SidecarStatus {
+    fn reported_status(&self, listening: &[SocketAddr]) -> SidecarStatus {
         let mut status = self.status.clone();
         status.health_reason = status.health_reason.or_else(|| {
             let address = self.unreachable?;
             Some(format!("a traffic node cannot connect to {address}, so this standby may be unable to take over; check the firewall"))
+        });
+        status.health_reason = status.health_reason.or_else(|| {
+            let port = listening.first().map(SocketAddr::port).filter(|it| *it != self.port)?;
+            Some(format!("it cannot reconnect, because the mesh's port has changed from {} to {port}; change its --server option", self.port))
         });
         status
     }
@@ -119,14 +128,18 @@ impl Mesh {
 
     /// The sidecars that are connected to this node, and their traffic if it is wanted.
     pub(crate) fn report(&self, with_traffic: bool) -> NodeReport {
-        let observed = self.observed();
+        let mut observed = self.observed();
+        observed.offline_callers.retain(|_, at| at.elapsed() < 2 * HEARTBEAT_INTERVAL);
         let sidecars = observed.sidecars.iter();
         NodeReport {
+            offline_callers: observed.offline_callers.keys().cloned().collect(),
             listening: observed.listening.clone(),
             error: observed.error.clone(),
             ca_generation: self.ingress.ca_generation(),
             sidecars: sidecars
-                .map(|(id, it)| (id.clone(), it.reported_status(), it.certificate_expires_s))
+                .map(|(id, it)| {
+                    (id.clone(), it.reported_status(&observed.listening), it.certificate_expires_s)
+                })
                 .collect(),
             edges: if with_traffic {
                 observed.traffic.reports(since_epoch().as_secs())

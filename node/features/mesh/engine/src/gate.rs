@@ -23,6 +23,8 @@ use crate::traffic::{Denial, LiveCounts, TrafficReport};
 
 /// Maximum distinct denied calls per caller in one report. Others are only counted.
 const DENIAL_MAX_COUNT: usize = 8;
+/// Maximum calling workloads that one report names.
+const CALLER_MAX_COUNT: usize = 256;
 
 /// Guards a sidecar's inbound port.
 #[derive(Debug)]
@@ -131,11 +133,14 @@ impl Gate {
     /// The inbound calls since the last report.
     pub fn take_report(&self) -> TrafficReport {
         let mut known = self.known();
+        let workloads = known.callers.keys().filter(|(_, service)| !is_ingress(service));
+        let callers = workloads.take(CALLER_MAX_COUNT).map(|(id, _)| id.to_string()).collect();
         known.callers.retain(|_, caller| caller.strong_count() > 0);
         let inbound = known.counts.iter().map(|(caller, counts)| (caller.clone(), counts.take()));
         let inbound = inbound.filter(|(_, counts)| counts.calls > 0 || counts.denied > 0).collect();
         TrafficReport {
             inbound,
+            callers,
             denials: std::mem::take(&mut known.denials),
             ..TrafficReport::default()
         }

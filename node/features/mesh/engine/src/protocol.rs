@@ -158,6 +158,8 @@ pub struct NodeReport {
     pub sidecars: Vec<(String, SidecarStatus, u64)>,
     /// The generation of the mesh's CAs that the node has caught up with.
     pub ca_generation: Option<u32>,
-    /// Their traffic.
+    /// The IDs of the workloads that are registered as offline, but have just called one of those sidecars.
+    pub offline_callers: Vec<String>,
+    /// The sidecars' traffic.
     pub edges: Vec<EdgeReport>,
 }

@@ -1,11 +1,10 @@
 //! Starts, finishes and cancels a rotation of the mesh's CA, and finds what still depends on the old CA.
 //!
-//! Invariant: no step takes away a CA that a running workload needs. Unless it is forced, that also holds for nodes, stopped
-//! workloads and tokens.
+//! Invariant: no step takes away a CA that a node or a running workload needs. Unless it is forced, that also holds for
+//! stopped workloads and tokens.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 
 use axum::http::Method;
 use ballast_api::base::constants::NOTE;
@@ -25,16 +24,12 @@ use ballast_model::{
     AnyDraft, CommandBody, Edit, FieldErrors, MeshSpec, Message, Precondition, Resource, Role,
     Snapshot, State, message,
 };
-use tokio::time::{Instant, sleep};
 
 use super::status::{Reports, reports};
 
 const BODY_MAX_BYTES: usize = 128 * 1024;
 /// Maximum obstacles that an error names.
 const NAMED_MAX_COUNT: usize = 5;
-/// How long a forced finish waits for workloads to get their new certificates.
-const REISSUE_LIMIT: Duration = Duration::from_secs(8);
-const REISSUE_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(super) fn routes() -> [Route; 3] {
     let admin = Access::AtLeast(Role::Admin);
@@ -55,7 +50,7 @@ pub(super) fn routes() -> [Route; 3] {
                 let schema = serde_json::json!({ "type": "boolean", "default": false });
                 (name == "force").then_some((
                     schema,
-                    "Finish even if nodes, stopped workloads or tokens still need the old CA. Revokes those workloads",
+                    "Finish even if stopped workloads or tokens still need the old CA. Revokes those workloads",
                 ))
             })
             .answers_with("204", "The mesh has only the new CA", None),
@@ -140,13 +135,18 @@ async fn rotate(call: &Call) -> Answer {
 }
 
 async fn finish(call: &Call) -> Answer {
-    if call.flag("force")? {
-        switch_without_nodes(call).await?;
-    }
     let current = Current::of(&call.app, call.fresh_snapshot().await?)?;
     let Some(rotation) = current.rotation(&call.app).await else {
         return Ok(failure::no_content());
     };
+    // A node that does not respond may only be cut off from the cluster, and still serve clients.
+    if let Some(node) = rotation.waiting_nodes.first() {
+        return Err(conflict(message!(
+            "mesh.ca_node_waiting",
+            "node {node} may be serving and still needs the old CA; reconnect it, or power it off and remove it from the cluster",
+            node
+        )));
+    }
     if let Some(workload) = rotation.waiting_workloads.first() {
         return Err(conflict(message!(
             "mesh.ca_workload_waiting",
@@ -191,27 +191,6 @@ async fn finish(call: &Call) -> Answer {
         crate::runtime::propose(&call.app.store, MeshChange::Revoke { service, workload }).await?;
     }
     Ok(response)
-}
-
-/// Begins the second step if only nodes hold up the first, and gives the workloads time to get new certificates. Skipping that
-/// step would lock out every sidecar that is not connected at this moment.
-async fn switch_without_nodes(call: &Call) -> Answer<()> {
-    let is_waiting = async |current: &Current| {
-        current.rotation(&call.app).await.is_some_and(|it| !it.waiting_workloads.is_empty())
-    };
-    let current = Current::of(&call.app, call.fresh_snapshot().await?)?;
-    let authorities = &current.authorities;
-    if !authorities.is_rotating() || authorities.has_switched() || is_waiting(&current).await {
-        return Ok(());
-    }
-    crate::runtime::rotation::switch(&call.app, current).await;
-    let deadline = Instant::now() + REISSUE_LIMIT;
-    while Instant::now() < deadline
-        && is_waiting(&Current::of(&call.app, call.fresh_snapshot().await?)?).await
-    {
-        sleep(REISSUE_POLL_INTERVAL).await;
-    }
-    Ok(())
 }
 
 async fn cancel(call: &Call) -> Answer {

@@ -32,6 +32,11 @@ pub(super) fn statuses(
             }
         }
     }
+    let standbys = state.mesh.workloads.values().filter(|it| it.registration.standby);
+    let with_standby: BTreeSet<_> = standbys
+        .filter(|it| it.state() == WorkloadState::Healthy)
+        .flat_map(|it| it.memberships(&state.config).map(|it| it.pool))
+        .collect();
     // Pods that have left in order would soon outnumber the running ones.
     let is_gone = |it: &Workload| {
         matches!(it.credential, Credential::Pod(_))
@@ -58,7 +63,13 @@ pub(super) fn statuses(
                 let port = it.address.filter(|_| *it.service != workload.service);
                 let port = port.map(|address| format!(" to port {} at {address}", it.service));
                 let (callers, port) = (callers.join(", "), port.unwrap_or_default());
-                Some(format!("sidecars of {callers} have ejected it after failed calls{port}"))
+                let standby = match with_standby.contains(it.pool) && !registration.standby {
+                    true => ", so a standby may be getting their calls",
+                    false => "",
+                };
+                Some(format!(
+                    "sidecars of {callers} have ejected it after failed calls{port}{standby}"
+                ))
             });
             let expires_s =
                 sidecar.map_or(registration.certificate_expires_s, |(.., expires_s)| *expires_s);

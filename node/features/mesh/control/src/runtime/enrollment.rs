@@ -118,7 +118,8 @@ async fn retire_predecessor(
             && it.registration.address.is_some_and(|it| it.ip() == peer.ip().to_canonical())
     });
     let Some((id, holder)) = holder else { return Ok(()) };
-    if !reaper::connected(&server.store, state, Some(&server.traffic)).await.contains(id) {
+    let reports = reaper::reports(&server.store, state, Some(&server.traffic)).await;
+    if !reaper::connected(&reports).contains(id) {
         let offline = Registration { state: WorkloadState::Offline, ..holder.registration.clone() };
         let change = MeshChange::Register([(id.clone(), offline)].into());
         super::propose(&server.store, change).await.map_err(unavailable)?;

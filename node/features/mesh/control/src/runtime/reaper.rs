@@ -49,7 +49,7 @@ enum Probe {
 pub(crate) async fn run(store: Store, traffic: Option<Arc<TrafficNode>>, stop: CancellationToken) {
     let running = async {
         let mut snapshots = store.watch();
-        let mut silent_since = BTreeMap::new();
+        let (mut silent_since, mut last_connected) = (BTreeMap::new(), BTreeMap::new());
         while snapshots.wait_for(|it| !it.state.mesh.workloads.is_empty()).await.is_ok() {
             sleep(INTERVAL).await;
             let status = store.status();
@@ -58,8 +58,15 @@ pub(crate) async fn run(store: Store, traffic: Option<Arc<TrafficNode>>, stop: C
                 continue;
             }
             let snapshot = store.snapshot();
-            let connected = connected(&store, &snapshot.state, traffic.as_deref()).await;
-            let dead = dead(&snapshot.state, &connected, &mut silent_since).await;
+            let reports = reports(&store, &snapshot.state, traffic.as_deref()).await;
+            let connected = connected(&reports);
+            last_connected.extend(connected.iter().map(|id| (id.clone(), Instant::now())));
+            last_connected.retain(|_, at| at.elapsed() < RECONNECT_LIMIT);
+            let mut dead = dead(&snapshot.state, &connected, &mut silent_since).await;
+            let callers = reports.iter().flat_map(|it| &it.offline_callers);
+            // The last calls of a sidecar that has just stopped are reported late.
+            let callers = callers.filter(|id| !last_connected.contains_key(*id));
+            dead.extend(callers.filter_map(|id| running_unseen(&snapshot.state, id)));
             let offline = (!dead.is_empty()).then_some(MeshChange::Register(dead));
             for change in offline.into_iter().chain(clean_up(&snapshot.state, now_ms())) {
                 if let Err(error) = super::propose(&store, change).await {
@@ -71,20 +78,32 @@ pub(crate) async fn run(store: Store, traffic: Option<Arc<TrafficNode>>, stop: C
     stop.run_until_cancelled(running).await;
 }
 
-/// The IDs of the workloads that are connected to any node.
-pub(super) async fn connected(
+/// The reports of the nodes that respond.
+pub(super) async fn reports(
     store: &Store,
     state: &State,
     traffic: Option<&TrafficNode>,
-) -> BTreeSet<String> {
+) -> Vec<NodeReport> {
     let others =
         state.config.nodes.iter().map(|node| node.spec.node_id).filter(|id| *id != store.node_id());
     let reports = join_all(
         others.map(|id| store.peers().call::<_, NodeReport>(id, PEER_PATH, &false, PROBE_TIMEOUT)),
     )
     .await;
-    let reports = reports.into_iter().flatten().chain(traffic.map(|it| it.mesh.report(false)));
-    reports.flat_map(|report| report.sidecars).map(|(id, ..)| id).collect()
+    reports.into_iter().flatten().chain(traffic.map(|it| it.mesh.report(false))).collect()
+}
+
+/// The IDs of the workloads that are connected to any node.
+pub(super) fn connected(reports: &[NodeReport]) -> BTreeSet<String> {
+    reports.iter().flat_map(|report| &report.sidecars).map(|(id, ..)| id.clone()).collect()
+}
+
+/// The new registration of a stopped workload that makes calls, because its sidecar has started without reaching the cluster.
+fn running_unseen(state: &State, id: &String) -> Option<(String, Registration)> {
+    let workload = state.mesh.workloads.get(id)?;
+    let fault = Some(WorkloadFault::Unreachable);
+    (workload.state() == WorkloadState::Offline && workload.registration.fault != fault)
+        .then(|| (id.clone(), Registration { fault, ..workload.registration.clone() }))
 }
 
 /// The new registrations of silent workloads.

@@ -38,14 +38,10 @@ async fn switch_if_ready(app: &App, current: Current) {
     if !rotation.is_some_and(|it| it.waiting_nodes.is_empty() && it.waiting_workloads.is_empty()) {
         return;
     }
-    switch(app, current).await;
-}
-
-/// Lets the new CA issue the certificates. A failure is only logged, because callers look at the rotation again.
-pub(crate) async fn switch(app: &App, current: Current) {
     let origin = Origin { actor: format!("node/{}", app.store.node_name()), ..Origin::default() };
     let mut command = Command::new(origin, now_ms(), current.step(app, Authorities::switch));
     command.note = Some("the new CA issues the certificates".to_owned());
+    // The next turn tries again.
     match app.store.propose(command).await {
         Ok(Outcome::Rejected { rejection }) => {
             tracing::warn!(%rejection, "cannot switch to the mesh's new CA");

@@ -53,6 +53,7 @@ pub(super) async fn serve(
     identity: &Identity,
     anonymous: impl Send,
 ) -> io::Result<()> {
+    let port = stream.get_ref().0.local_addr()?.port();
     let mut channel = Channel::new(stream, SIDECAR_MESSAGE_MAX_BYTES, SILENCE_LIMIT);
     let FromSidecar::Status(status) = timeout(SILENCE_LIMIT, channel.receive()).await??? else {
         return Err(io::ErrorKind::InvalidData.into());
@@ -75,6 +76,7 @@ pub(super) async fn serve(
         session: number,
         status: bounded(status),
         certificate_expires_s: identity.not_after_s,
+        port,
         unreachable: None,
         replaced: replaced.clone(),
     };
@@ -202,7 +204,13 @@ impl Session<'_> {
                 let ports = report.ports.iter().filter(|it| config.is_port_of(it.0, &self.service));
                 for (service, report) in ports.chain([(&self.service, &report)]) {
                     let is_known = |name: &str| config.is_mesh_caller(name);
-                    mesh.observed().traffic.add(service, report, is_known, since_epoch().as_secs());
+                    let offline = report.callers.iter().filter(|id| {
+                        let workload = snapshot.state.mesh.workloads.get(*id);
+                        workload.is_some_and(|it| it.state() == WorkloadState::Offline)
+                    });
+                    let mut observed = mesh.observed();
+                    observed.traffic.add(service, report, is_known, since_epoch().as_secs());
+                    observed.offline_callers.extend(offline.map(|id| (id.clone(), Instant::now())));
                 }
             }
             FromSidecar::Renew(request_pem) => {

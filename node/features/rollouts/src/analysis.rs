@@ -27,6 +27,8 @@ const SLACK_US: f64 = 1_000.0;
 /// This many requests may be waiting for a response at any moment, however fast a pool is.
 const WAITING_SLACK_COUNT: f64 = 5.0;
 
+/// With the default timeout, a request that hangs is counted up to this long after it was sent.
+pub(crate) const HANGING_MAX_S: u64 = 60;
 /// The recent part of a step is between one and two times this long.
 pub(crate) const RECENT_S: u64 = 60;
 

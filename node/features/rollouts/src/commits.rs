@@ -17,7 +17,7 @@ use ballast_model::{
 };
 use tokio::time::sleep;
 
-use crate::analysis::{Sample, Verdict, decide};
+use crate::analysis::{HANGING_MAX_S, Sample, Verdict, decide};
 use crate::obstacles;
 use crate::periods::{self, Periods};
 
@@ -55,7 +55,10 @@ async fn check(app: &App, change: &ProvisionalChange) {
     let undone = snapshot.state.cluster.undone.iter().filter_map(|undone| {
         let made = history.records().rev().find(|it| it.index == undone.index)?;
         let resources = made.changed.iter().map(|it| it.resource.clone()).collect();
-        Some((made.at_ms / 1_000..undone.undone_at_ms / 1_000, affected_by(config, resources)))
+        Some((
+            made.at_ms / 1_000..undone.undone_at_ms / 1_000 + HANGING_MAX_S,
+            affected_by(config, resources),
+        ))
     });
     let undone: Vec<_> = undone.collect();
     let mut measured = Vec::new();

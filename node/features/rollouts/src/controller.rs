@@ -13,7 +13,7 @@ use ballast_model::{
 use futures_util::future::join_all;
 use tokio::time::{MissedTickBehavior, interval};
 
-use crate::analysis::{Verdict, decide_step};
+use crate::analysis::{HANGING_MAX_S, Verdict, decide_step};
 use crate::windows::{Report, gather};
 use crate::{Rollouts, Site, rollouts};
 
@@ -68,7 +68,9 @@ fn next(rollout: &Rollout, report: &Report) -> Option<(Rollout, &'static str)> {
     let mut next = rollout.clone();
     if rollout.state == RolloutState::Preparing {
         // By then, every node that responds has seen the rollout and reports on the canary.
-        let is_ready = report.is_ready && report.sample.duration_s >= 1;
+        // Requests that still hang from an earlier attempt would count against this one.
+        let wait_s = if report.waiting_counts[1] > 0 { HANGING_MAX_S + 1 } else { 1 };
+        let is_ready = report.is_ready && report.sample.duration_s >= wait_s;
         return is_ready.then(|| (next.advanced(), "the canary has an available member"));
     }
     let (verdict, evidence) = decide_step(&rollout.settings, &report.sample, &report.recent);
@@ -88,5 +90,30 @@ fn next(rollout: &Rollout, report: &Report) -> Option<(Rollout, &'static str)> {
             Some((next.advanced(), "the canary was within its limits"))
         }
         Verdict::Pass | Verdict::Wait => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ballast_model::spec::site::rollout::RolloutSettings;
+
+    use super::*;
+    use crate::analysis::Sample;
+
+    #[test]
+    fn a_rollout_begins_after_the_requests_of_an_earlier_one_have_ended() {
+        let rollout = Rollout::new(RolloutSettings::new("v2"), "v1");
+        for (waiting_count, duration_s, begins) in [(0, 1, true), (3, 30, false), (3, 61, true)] {
+            let sample = Sample { duration_s, ..Sample::default() };
+            let report = Report {
+                sample,
+                recent: sample,
+                is_ready: true,
+                is_down: false,
+                is_stable_down: false,
+                waiting_counts: [9, waiting_count],
+            };
+            assert_eq!(next(&rollout, &report).is_some(), begins);
+        }
     }
 }

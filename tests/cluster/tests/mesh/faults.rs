@@ -186,3 +186,18 @@ async fn sidecars_that_use_the_former_port_of_the_mesh_are_reported() -> Result<
     db.cluster.apply(&json!({ "meshes": [{ "name": "main", "spec": spec }] })).await?;
     wait_for_reason(&db.cluster, "db-1", "the mesh's port has changed").await
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn of_two_simultaneous_drains_one_is_refused() -> Result<()> {
+    let shop = Shop::on_one_node().await?;
+    let (client, names) = (shop.cluster.client(), ["orders-1", "orders-2"]);
+    for _ in 0..5 {
+        let [one, other] = names.map(|name| client.drain_workload("orders", name, false));
+        let (one, other) = tokio::join!(one, other);
+        ensure!(one.is_ok() != other.is_ok(), "{one:?}, {other:?}");
+        for name in names {
+            client.enable_workload("orders", name).await?;
+        }
+    }
+    Ok(())
+}

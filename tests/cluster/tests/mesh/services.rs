@@ -45,6 +45,8 @@ async fn a_further_port_has_its_own_protocol_and_rules() -> Result<()> {
         connect_to_db(caller.local(port)).await.is_ok()
     })
     .await?;
+    let refused = shop.cluster.client().drain_workload("orders", "orders-3", false).await;
+    ensure!(refused.is_err_and(|it| it.to_string().contains("workload in pool feed")));
     ensure!(status_of(&shop.orders_url(&caller, "/"), &[]).await? == "403");
     wait_for("the port's traffic in the status", LIMIT, async || {
         let status = shop.cluster.client().mesh_status().await.unwrap_or_default();

@@ -1,6 +1,7 @@
 //! The API of the service mesh: its status, enrollment tokens, workloads, and explanations of calls.
 
 pub(crate) mod ca;
+mod drains;
 pub(crate) mod explain;
 mod problems;
 mod status;
@@ -60,7 +61,7 @@ pub(crate) fn routes() -> Vec<Route> {
         .described("delete_mesh_token", "Deletes an enrollment token; workloads that have enrolled with it are not affected")
         .with_parameters(NOTE)
         .answers_with("204", "The token was deleted", None),
-        Route::new(Method::POST, &path("workloads/{workload}/drain"), operator, async |call| set_drained(&call, true).await)
+        Route::new(Method::POST, &path("workloads/{workload}/drain"), operator, async |call| drains::set_drained(&call, true).await)
             .described("drain_workload", "Stops sending new calls to a workload")
             .with_parameters(&["force", "note"])
             .with_own_parameters(|name| {
@@ -68,11 +69,11 @@ pub(crate) fn routes() -> Vec<Route> {
                 (name == "force").then_some((schema, "Drain it even if it is the last healthy workload in its pool"))
             })
             .answers_with("204", "The workload is drained", None),
-        Route::new(Method::POST, &path("workloads/{workload}/enable"), operator, async |call| set_drained(&call, false).await)
+        Route::new(Method::POST, &path("workloads/{workload}/enable"), operator, async |call| drains::set_drained(&call, false).await)
             .described("enable_workload", "Ends the drain of a workload")
             .with_parameters(NOTE)
             .answers_with("204", "The workload is enabled", None),
-        Route::new(Method::POST, &path("workloads/{workload}/revoke"), editor, async |call| revoke(&call).await)
+        Route::new(Method::POST, &path("workloads/{workload}/revoke"), editor, async |call| drains::revoke(&call).await)
         .described("revoke_workload", "Permanently cuts a workload off from the mesh, and deletes the token that it enrolled with")
         .with_parameters(NOTE)
         .answers_with("204", "The workload is revoked", None),
@@ -131,75 +132,6 @@ fn takes_calls(workload: &Workload) -> bool {
 async fn change(call: &Call, change: MeshChange) -> Answer {
     let done = write::commit(call, CommandBody::ChangeMesh { change }, Vec::new()).await?;
     Ok(done.note(failure::no_content()))
-}
-
-async fn revoke(call: &Call) -> Answer {
-    let snapshot = call.fresh_snapshot().await?;
-    let workload = workload(call, &snapshot)?;
-    let revocation =
-        MeshChange::Revoke { service: workload.service.clone(), workload: workload.name.clone() };
-    change_workload(call, workload, revocation).await
-}
-
-/// Makes a change to `workload`, and fails if a node that sends it requests cannot know of the change.
-async fn change_workload(call: &Call, workload: &Workload, edit: MeshChange) -> Answer {
-    let response = change(call, edit).await?;
-    let snapshot = call.app.snapshot();
-    let pools: Vec<_> =
-        workload.memberships(&snapshot.state.config).map(|it| it.pool.clone()).collect();
-    let owners = write::silent_owners(&call.app, &pools).await;
-    if owners.is_empty() {
-        return Ok(response);
-    }
-    let detail = message!(
-        "mesh.owner_not_updated",
-        "the change is stored, but has not reached {owners}, which sends requests to the workload; reconnect that node, or power it off",
-        owners = owners.join(", ")
-    );
-    let title = "The change did not reach a node that gets the traffic";
-    Err(Failure::new(424, "owner_not_updated", title, detail))
-}
-
-async fn set_drained(call: &Call, drained: bool) -> Answer {
-    let snapshot = call.fresh_snapshot().await?;
-    let workload = workload(call, &snapshot)?;
-    let Workload { service, name, .. } = workload;
-    if drained
-        && !call.flag("force")?
-        && takes_calls(workload)
-        && let Some(pool) = &workload.registration.pool
-        && !has_substitute(&call.app, &snapshot.state, workload).await
-    {
-        let detail = message!(
-            "mesh.last_workload",
-            "{name} is the last healthy workload in pool {pool}, so calls would fail; set force to drain it anyway",
-            name,
-            pool
-        );
-        return Err(Failure::new(409, "not_able", "Last healthy workload", detail));
-    }
-    change_workload(
-        call,
-        workload,
-        MeshChange::SetDrained { service: service.clone(), workload: name.clone(), drained },
-    )
-    .await
-}
-
-/// Whether another workload of its pool would take its calls. A standby does not count while it is reported as unhealthy.
-async fn has_substitute(app: &App, state: &ballast_model::State, workload: &Workload) -> bool {
-    let others = state.mesh.workloads.iter().filter(|(_, it)| {
-        it.name != workload.name
-            && takes_calls(it)
-            && it.registration.pool == workload.registration.pool
-    });
-    let others: Vec<_> = others.collect();
-    if others.iter().any(|(_, it)| !it.registration.standby) {
-        return true;
-    }
-    let reports = status::reports(app, &state.config, |_| false).await;
-    let sidecars = || reports.iter().flat_map(|it| &it.1).flat_map(|it| &it.sidecars);
-    others.iter().any(|(id, _)| sidecars().all(|it| it.0 != **id || it.1.health_reason.is_none()))
 }
 
 fn shown(id: &str, token: &EnrollmentToken) -> MeshToken {

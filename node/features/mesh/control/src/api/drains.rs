@@ -1,0 +1,101 @@
+//! Drains, enables and revokes workloads.
+//!
+//! Invariant: unless it is forced, a drain leaves each pool of the workload with another one that takes calls.
+
+use ballast_api::base::failure::{Answer, Failure};
+use ballast_api::changes::write;
+use ballast_api::context::app::App;
+use ballast_api::context::call::Call;
+use ballast_model::mesh::{MeshChange, Workload};
+use ballast_model::{State, message};
+use tokio::sync::Mutex;
+
+use super::{change, status, takes_calls, workload};
+
+/// Held from the check of a drain until it is stored, so that two drains do not rely on each other's workload.
+static DRAINING: Mutex<()> = Mutex::const_new(());
+
+pub(super) async fn revoke(call: &Call) -> Answer {
+    let snapshot = call.fresh_snapshot().await?;
+    let workload = workload(call, &snapshot)?;
+    let revocation =
+        MeshChange::Revoke { service: workload.service.clone(), workload: workload.name.clone() };
+    let response = change(call, revocation).await?;
+    check_owners(&call.app, workload).await?;
+    Ok(response)
+}
+
+pub(super) async fn set_drained(call: &Call, drained: bool) -> Answer {
+    let draining = DRAINING.lock().await;
+    let snapshot = call.fresh_snapshot().await?;
+    let workload = workload(call, &snapshot)?;
+    let set = |drained| MeshChange::SetDrained {
+        service: workload.service.clone(),
+        workload: workload.name.clone(),
+        drained,
+    };
+    let is_guarded = drained && !call.flag("force")? && takes_calls(workload);
+    if is_guarded {
+        check_substitutes(&call.app, &snapshot.state, workload).await?;
+    }
+    let response = change(call, set(drained)).await?;
+    // Another node may have drained the substitute meanwhile.
+    if is_guarded
+        && let Err(failure) =
+            check_substitutes(&call.app, &call.app.snapshot().state, workload).await
+    {
+        crate::runtime::propose(&call.app.store, set(false)).await?;
+        return Err(failure);
+    }
+    drop(draining);
+    check_owners(&call.app, workload).await?;
+    Ok(response)
+}
+
+/// Fails if no other workload would take the calls of one of its pools. A standby does not count while it is reported as
+/// unhealthy.
+async fn check_substitutes(app: &App, state: &State, workload: &Workload) -> Answer<()> {
+    let others = state.mesh.workloads.iter().filter(|(_, it)| {
+        it.service == workload.service && it.name != workload.name && takes_calls(it)
+    });
+    let mut others: Vec<_> = others.collect();
+    if others.iter().any(|(_, it)| it.registration.standby) {
+        let reports = status::reports(app, &state.config, |_| false).await;
+        let sidecars = || reports.iter().flat_map(|it| &it.1).flat_map(|it| &it.sidecars);
+        others.retain(|(id, other)| {
+            !other.registration.standby
+                || sidecars().all(|it| it.0 != **id || it.1.health_reason.is_none())
+        });
+    }
+    let is_served = |pool: &String| {
+        others.iter().any(|(_, it)| it.memberships(&state.config).any(|it| it.pool == pool))
+    };
+    let Some(last) = workload.memberships(&state.config).find(|it| !is_served(it.pool)) else {
+        return Ok(());
+    };
+    let detail = message!(
+        "mesh.last_workload",
+        "{name} is the last healthy workload in pool {pool}, so calls would fail; set force to drain it anyway",
+        name = workload.name,
+        pool = last.pool
+    );
+    Err(Failure::new(409, "not_able", "Last healthy workload", detail))
+}
+
+/// Fails if a node that sends requests to `workload` cannot know of a change to it.
+async fn check_owners(app: &App, workload: &Workload) -> Answer<()> {
+    let snapshot = app.snapshot();
+    let pools: Vec<_> =
+        workload.memberships(&snapshot.state.config).map(|it| it.pool.clone()).collect();
+    let owners = write::silent_owners(app, &pools).await;
+    if owners.is_empty() {
+        return Ok(());
+    }
+    let detail = message!(
+        "mesh.owner_not_updated",
+        "the change is stored, but has not reached {owners}, which sends requests to the workload; reconnect that node, or power it off",
+        owners = owners.join(", ")
+    );
+    let title = "The change did not reach a node that gets the traffic";
+    Err(Failure::new(424, "owner_not_updated", title, detail))
+}

@@ -188,7 +188,8 @@ impl Member {
             state: state_of(action),
         };
         if let Some((goal, timeout_s)) = until.filter(|_| wait) {
-            let waiting = MemberWait::new(goal, pool, &name, written.index, &written.not_applied);
+            let waiting = MemberWait::new(goal, pool, &name, written.index, &written.not_applied)
+                .following(&written.value.spec);
             if let Some(pending) = change.poll(waiting, start, timeout_s).await? {
                 let (code, goal) = match goal {
                     MemberGoal::Idle => ("member_not_idle", "idle"),

@@ -35,6 +35,8 @@ pub struct MemberWait {
     goal: MemberGoal,
     pool: String,
     member: String,
+    /// The discovered instance that the member stands for. Its address can change during the wait.
+    instance: Option<String>,
     index: u64,
     /// Nodes that were found unreachable before the wait began.
     unreachable: BTreeSet<String>,
@@ -55,10 +57,19 @@ impl MemberWait {
             goal,
             pool: pool.to_owned(),
             member: member.to_owned(),
+            instance: None,
             index,
             unreachable: unreachable.map(str::to_owned).collect(),
             silent_since_ms: BTreeMap::new(),
         }
+    }
+
+    /// If the member is a discovered instance of `pool`, waits for it at any address.
+    #[must_use]
+    pub fn following(self, pool: &PoolSpec) -> Self {
+        let instance = Some(pool.identity_of(&self.member))
+            .filter(|it| *it != self.member && pool.member(&self.member).is_none());
+        Self { instance: instance.map(str::to_owned), ..self }
     }
 
     /// What is still missing according to `nodes`, node by node; none once the goal is reached. `elapsed_ms` is the time
@@ -94,8 +105,17 @@ impl MemberWait {
         if planes.any(|plane| plane.plane == "health" && plane.applied_index < self.index) {
             return Some("the change is not applied yet".to_owned());
         }
-        let is_it = |it: &&MemberStatus| it.pool == self.pool && it.member == self.member;
-        let Some(member) = status.members.iter().find(is_it) else {
+        let is_it = |it: &&MemberStatus| match &self.instance {
+            Some(instance) => split_name(&it.member).is_some_and(|it| it.0 == instance),
+            None => it.member == self.member,
+        };
+        // An instance that has moved is still being drained at its former address.
+        let members = status.members.iter().filter(|it| it.pool == self.pool).filter(is_it);
+        let member = match self.goal {
+            MemberGoal::Idle => members.max_by_key(|it| it.in_flight),
+            _ => members.max_by_key(|it| it.admin_state == AdminState::Enabled),
+        };
+        let Some(member) = member else {
             return (self.goal == MemberGoal::Healthy).then(|| "no such member".to_owned());
         };
         let reason = &member.reason;

@@ -47,6 +47,22 @@ fn a_node_is_skipped_only_after_it_stays_silent() {
     assert_eq!(known.pending(&nodes[1..], 0).as_deref(), Some("no traffic node is responding"));
 }
 
+#[test]
+fn a_wait_follows_an_instance_to_its_new_address_but_not_a_host_name() {
+    let mut moved = node("a", 7, "up", 2);
+    moved.status.as_mut().unwrap().members[0].member = "web.test@10.0.0.1:81".to_owned();
+    let pending = |goal, pool| {
+        let wait = MemberWait::new(goal, "web", "web.test@10.0.0.1:80", 7, &[]);
+        wait.following(&serde_json::from_value(pool).unwrap())
+            .pending(std::slice::from_ref(&moved), 0)
+    };
+    let services = json!({ "services": [{ "source": "consul", "service": "web" }] });
+    assert_eq!(pending(MemberGoal::Healthy, services.clone()), None);
+    assert_eq!(pending(MemberGoal::Idle, services).unwrap(), "a: 2 in flight");
+    let hosts = json!({ "dns_members": [{ "host": "web.test", "port": 80 }] });
+    assert_eq!(pending(MemberGoal::Healthy, hosts).unwrap(), "a: no such member");
+}
+
 fn pool(members: &serde_json::Value) -> PoolSpec {
     serde_json::from_value(json!({ "members": members })).unwrap()
 }

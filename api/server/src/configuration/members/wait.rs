@@ -90,6 +90,9 @@ impl Wait {
             })
         };
         let mut wait = MemberWait::new(self.goal, call.name(), &member, index, &not_applied);
+        if let Some(pool) = &written {
+            wait = wait.following(&pool.spec);
+        }
         let mut pause = PAUSES.0;
         let pending = loop {
             let nodes = reports(app, &app.snapshot().state.config).await;

@@ -50,6 +50,7 @@ mod wildcards;
 
 pub use conversion::{SiteConversion, convert_to_sites};
 pub use declaration::Declaration;
+pub use mesh::warnings as mesh_warnings;
 pub use rollout::rollout_warning;
 pub use rules::{unreachable_across_policies, unreachable_in_policy};
 pub use sites::site_warnings;

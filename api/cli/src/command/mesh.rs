@@ -6,7 +6,7 @@ pub(super) mod render;
 use std::time::Duration;
 
 use ballast_client::{Client, WriteOptions};
-use ballast_model::mesh::{MeshExplainRequest, MeshTokenRequest};
+use ballast_model::mesh::{MeshExplainRequest, MeshTokenRequest, WorkloadState};
 use ballast_model::{MeshAllowRule, MeshServiceSpec};
 use clap::{Args, Subcommand};
 use serde_json::json;
@@ -138,12 +138,18 @@ impl Mesh {
                 let problems = super::bgp::problems(&client.status().await?, &["mesh_"]);
                 output.print(&(render::status(&status, output.colours()) + &problems))
             }
-            Self::Workloads { mut service } => {
-                if let Some(name) = &service {
-                    service = client.get::<MeshServiceSpec>(name).await?.spec.port_of.or(service);
-                }
+            Self::Workloads { service } => {
                 let mut workloads = client.mesh_status().await?.workloads;
-                workloads.retain(|it| service.as_ref().is_none_or(|name| *name == it.service));
+                if let Some(name) = &service {
+                    let owner = client.get::<MeshServiceSpec>(name).await?.spec.port_of;
+                    workloads.retain(|it| it.service == *owner.as_ref().unwrap_or(name));
+                    for it in workloads.iter_mut().filter(|it| {
+                        owner.is_some() && it.state == WorkloadState::Healthy && !it.ports.contains(name)
+                    }) {
+                        it.state = WorkloadState::Unhealthy;
+                        it.health_reason.get_or_insert(format!("its sidecar has no --port for {name}"));
+                    }
+                }
                 match output.is_json() {
                     true => output.json(&workloads),
                     false => output.print(&render::workloads(&workloads).render(output.colours())),
@@ -180,6 +186,7 @@ impl Mesh {
             }
             Self::Enable(workload) => {
                 client.enable_workload(&workload.service, &workload.workload).await?;
+                workload.note_obstacle(&client).await;
                 workload.report(context, "enabled")
             }
             Self::Revoke(workload) => {
@@ -210,6 +217,18 @@ impl Workload {
             )));
         }
         Ok(())
+    }
+
+    /// Says why an enabled workload still gets no calls.
+    async fn note_obstacle(&self, client: &Client) {
+        let workloads = client.mesh_status().await.unwrap_or_default().workloads;
+        let found =
+            workloads.into_iter().find(|it| it.service == self.service && it.name == self.workload);
+        if let Some(it) = found.filter(|it| it.state != WorkloadState::Healthy) {
+            let reason = it.health_reason.map(|it| format!(": {it}")).unwrap_or_default();
+            let state = it.state.as_str();
+            output::note(&safe(&format!("note: it gets no calls while it is {state}{reason}")));
+        }
     }
 
     async fn wait_until_idle(&self, client: &Client, timeout_s: u32) -> Result<(), Failure> {

@@ -10,7 +10,8 @@ use crate::config::{AnyDraft, Config};
 use crate::message;
 use crate::spec::mesh_service::{ANY_SERVICE, INGRESS, MeshServiceSpec, SITE_CALLER, is_ingress};
 
-pub(super) fn warnings(config: &Config, drafts: &[AnyDraft]) -> Vec<Warning> {
+/// The warnings about mesh services for writing `drafts` to `config`.
+pub fn warnings(config: &Config, drafts: &[AnyDraft]) -> Vec<Warning> {
     let services = merged(&config.mesh_services, drafts, |it| match it {
         AnyDraft::MeshService(draft) => Some(draft),
         _ => None,

@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ballast_clock::now_ms;
 use ballast_model::plan::{self, Plan, PlanAction, Warning};
-use ballast_model::{Config, Diagnostic, Kind, Message, Scope, VirtualServerSpec, message};
+use ballast_model::{
+    AnyDraft, Config, Diagnostic, Kind, Message, Scope, VirtualServerSpec, message,
+};
 use ballast_tls::leaf;
 use serde_json::Value;
 
@@ -89,6 +91,11 @@ pub(crate) fn of_write(
     {
         plan.warn(plan::unreachable_in_policy(name, &policy.spec));
         plan.warn(plan::unreachable_across_policies(after, &none, &one));
+    } else if kind == Kind::MeshService
+        && let Some(service) = after.mesh_services.get(name)
+    {
+        let draft = AnyDraft::MeshService(service.to_draft());
+        plan.warn(plan::mesh_warnings(&scope::seen_config(scope, before), &[draft]));
     } else if kind == Kind::Pool {
         let has_enabled = |config: &Config| {
             config.pools.get(name).is_some_and(|pool| {

@@ -194,6 +194,39 @@ async fn a_workload_with_another_role_is_a_problem_only_if_none_has_the_right_on
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restarted_sidecar_must_pass_the_monitors_that_were_added_meanwhile() -> Result<()> {
+    let mut shop = Shop::on_one_node().await?;
+    shop.orders[1].0.sigterm(LIMIT).await?;
+    let steps = json!([{ "send": "GET / HTTP/1.0\r\nHost: x\r\n\r\n", "expect": "orders-1" }]);
+    let monitor = json!({ "type": "tcp", "tcp": { "steps": steps }, "interval_ms": 1_000 });
+    let file = json!({
+        "monitors": [{ "name": "first", "spec": monitor }],
+        "pools": [{ "name": "orders", "spec": { "monitors": ["first"] } }],
+    });
+    shop.cluster.apply(&file).await?;
+    shop.orders[1].0.resume()?;
+    let mut has_joined = false;
+    wait_for("the workload to fail its checks", LIMIT, async || {
+        let workloads = shop.cluster.client().mesh_status().await.unwrap_or_default().workloads;
+        let state = workloads.iter().find(|it| it.name == "orders-2").map(|it| it.state);
+        has_joined |= state == Some(WorkloadState::Healthy);
+        state == Some(WorkloadState::Unhealthy)
+    })
+    .await?;
+    ensure!(!has_joined, "{}", shop.orders[1].0.log());
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_write_of_one_service_warns_of_a_caller_that_does_not_exist() -> Result<()> {
+    let shop = Shop::on_one_node().await?;
+    let words = "mesh allow orders --from site/shpo --output json".split(' ');
+    let printed = shop.cluster.ctl().run(words).await?;
+    ensure!(printed.contains("site shpo does not exist"), "{printed}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_sidecar_that_enrolls_again_replaces_its_old_workload_and_keeps_its_drain() -> Result<()>
 {
     let mut shop = Shop::on_one_node().await?;

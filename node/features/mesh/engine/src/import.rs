@@ -34,7 +34,14 @@ impl Authority {
             read(KEY, key, Content::PrivateKey),
         );
         let (certificates, key_pem) = certificates.zip(key_pem)?;
-        let public_key = KeyPair::from_pem(&key_pem).ok().map(|it| it.der_bytes().to_vec());
+        let Ok(key) = KeyPair::from_pem(&key_pem) else {
+            let message = message!(
+                "mesh.ca_key_unsupported",
+                "must be an RSA key of at least 2048 bits, an ECDSA key on P-256 or P-384, or an Ed25519 key"
+            );
+            errors.push(KEY, "key_mismatch", message);
+            return None;
+        };
         let found = certificates.split_inclusive(CERTIFICATE_END).find_map(|text| {
             let block = parse_x509_pem(text.as_bytes()).ok()?.1;
             let certificate = block.parse_x509().ok()?;
@@ -43,11 +50,15 @@ impl Authority {
                 .is_ok_and(|it| it.is_none_or(|it| it.value.key_cert_sign()));
             let validity = certificate.validity();
             let period = validity.not_before.timestamp()..validity.not_after.timestamp();
-            (public_key.as_deref() == Some(&*certificate.public_key().subject_public_key.data))
+            (key.der_bytes() == &*certificate.public_key().subject_public_key.data)
                 .then(|| (text, certificate.is_ca() && may_sign, period))
         });
         let Some((text, is_ca, period)) = found else {
-            errors.push(KEY, "key_mismatch", message!("mesh.ca_key_mismatch", "is not the key of any of the certificates, or is not an RSA, ECDSA or Ed25519 key"));
+            errors.push(
+                KEY,
+                "key_mismatch",
+                message!("mesh.ca_key_mismatch", "is not the key of any of the certificates"),
+            );
             return None;
         };
         let pem = CaPem { certificate_pem: format!("{}\n", text.trim()), key_pem };

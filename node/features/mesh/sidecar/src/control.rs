@@ -13,6 +13,7 @@ use ballast_mesh::protocol::{
     Channel, FromNode, FromSidecar, NODE_MESSAGE_MAX_BYTES, Refusal, SILENCE_LIMIT, SidecarStatus,
 };
 use ballast_mesh::{Credentials, KeyRequest, server_name};
+use ballast_model::mesh::WorkloadState;
 use rand::seq::SliceRandom;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -226,13 +227,17 @@ impl Session<'_> {
             address.set_port(arguments.listen.port());
         }
         let address = arguments.app.map(|_| address);
-        let status = SidecarStatus {
+        let mut status = SidecarStatus {
             address,
             standby: arguments.standby,
             pinned_ca: arguments.ca_fingerprint.clone(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             ..self.sidecar.status.borrow().clone()
         };
+        // The pool's monitors may have changed while the sidecar was stopped.
+        if self.sidecar.stored.borrow().is_some() {
+            status.state = status.state.filter(|it| *it == WorkloadState::Offline);
+        }
         self.channel.send(&FromSidecar::Status(status)).await
     }
 
@@ -278,6 +283,7 @@ impl Session<'_> {
     }
 
     async fn publish(&mut self, index: u64) {
+        self.pending.is_stored = false;
         if *self.sidecar.received.borrow() == self.pending {
             return;
         }

@@ -31,7 +31,7 @@ use std::sync::{Arc, Mutex};
 use anyhow::{Context, Result};
 use ballast_mesh::protocol::{HEARTBEAT_INTERVAL, SidecarStatus};
 use ballast_mesh::{Credentials, TrafficReport, TrafficWindow};
-use ballast_model::mesh::WorkloadState;
+use ballast_model::mesh::{SidecarConfig, WorkloadState};
 use ballast_upgrade::{CommandLine, manager};
 use ballastd_process::signals::Signals;
 use tokio::sync::watch;
@@ -49,6 +49,8 @@ struct Sidecar {
     state_dir: StateDir,
     credentials: Arc<Credentials>,
     received: watch::Sender<Received>,
+    /// The configuration from before a restart, until `status` reflects the cluster's.
+    stored: RefCell<Option<Arc<SidecarConfig>>>,
     status: watch::Sender<SidecarStatus>,
     /// The state that the cluster has stored for this workload; none while it is not connected.
     registered: watch::Sender<Option<WorkloadState>>,
@@ -100,13 +102,15 @@ pub(crate) async fn run(arguments: Arguments) -> Result<()> {
         None => (Exclusive::open(&arguments)?, None),
     };
     let (state_dir, credentials) = (StateDir::new(&arguments.state_dir), Arc::default());
-    let received = enrollment::resume(&arguments, &state_dir, &credentials)?;
+    let mut received = enrollment::resume(&arguments, &state_dir, &credentials)?;
+    received.is_stored = received.config.is_some() && inherited.is_none();
     let admin = exclusive.admin.as_ref().map(admin::listener).transpose()?;
     let mut sidecar = Sidecar {
         arguments,
         command_line: CommandLine::current()?,
         state_dir,
         credentials,
+        stored: RefCell::new(received.config.clone().filter(|_| received.is_stored)),
         received: watch::Sender::new(received),
         status: watch::Sender::default(),
         registered: watch::Sender::default(),
@@ -161,16 +165,27 @@ async fn follow(sidecar: &Sidecar, proxy: &Proxy) {
             }
         };
         let phase = *sidecar.phase.borrow();
+        let mut is_confirmed = false;
         if has_changed {
             let latest = received.borrow_and_update().clone();
             proxy.apply(sidecar, &latest, phase).await;
+            let stored = sidecar.stored.borrow().clone().filter(|_| !latest.is_stored);
+            is_confirmed = stored.is_some();
+            if stored.zip(latest.config).is_some_and(|(stored, latest)| {
+                stored.resources.monitors != latest.resources.monitors
+            }) {
+                proxy.check_again(sidecar).await;
+            }
         }
         let status = SidecarStatus {
             upgrade_error: sidecar.upgrade_error.borrow().clone(),
             old_process_count: sidecar.old_processes.iter().filter_map(OldProcess::channel).count(),
             ..proxy.update_status(sidecar, phase)
         };
-        if *sidecar.status.borrow() != status {
+        if is_confirmed {
+            sidecar.stored.take();
+        }
+        if is_confirmed || *sidecar.status.borrow() != status {
             log_change(&sidecar.status.send_replace(status.clone()), &status);
         }
     }

@@ -18,7 +18,9 @@ use ballast_mesh::{Gate, TrafficReport};
 use ballast_model::event::EventBody;
 use ballast_model::mesh::{SidecarConfig, WorkloadState};
 use ballast_model::status::{Health, MemberStatus};
-use ballast_model::{MeshProtocol, MeshServiceSpec, Sealed, Snapshot, State, Transport};
+use ballast_model::{
+    MemberSpec, MeshProtocol, MeshServiceSpec, Sealed, Snapshot, State, Transport,
+};
 use ballast_telemetry::prometheus::{self, Metrics};
 use ballast_telemetry::{AccessLog, CounterRegistry};
 use ballast_workers::{DataPlane, DataPlaneConfig, Handlers, HandoverSockets, Inheritance};
@@ -139,6 +141,16 @@ impl Proxy {
         let pools = Arc::clone(&self.plane.pools().borrow());
         self.prober.apply(index, &snapshot.state.config, pools);
         self.index.set(index);
+    }
+
+    /// Treats the application's health as unknown until new checks have passed or failed.
+    pub(super) async fn check_again(&self, sidecar: &Sidecar) {
+        let _ended =
+            self.prober.applied().wait_for(|index| *index >= self.index.get()).await.map(drop);
+        for port in inbound::all(&sidecar.arguments) {
+            let member = MemberSpec::new(port.application).name().into_owned();
+            self.prober.verify(port.local_pool(), member).await;
+        }
     }
 
     /// A second descriptor of each listening socket, for a new process.

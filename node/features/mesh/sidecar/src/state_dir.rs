@@ -37,6 +37,9 @@ pub(super) struct Received {
     /// Why a later configuration could not be decoded.
     #[serde(skip)]
     pub(super) error: Option<String>,
+    /// Whether it is from before a restart, and the cluster has not confirmed it yet.
+    #[serde(skip)]
+    pub(super) is_stored: bool,
 }
 
 impl Stored for StoredIdentity {

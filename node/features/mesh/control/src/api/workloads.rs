@@ -12,6 +12,7 @@ use super::status::Reports;
 const CALLER_MAX_COUNT: usize = 5;
 /// How long a pod that has stopped is listed, in ms.
 const POD_LISTED_MS: u64 = 60_000;
+const LEFT: &str = "its sidecar is stopping, or `ballastd sidecar-drain` has run; it returns when the sidecar restarts";
 const WAITING: &str =
     "it passes its health checks, but cannot join its pool until the cluster has a quorum";
 
@@ -94,6 +95,7 @@ pub(super) fn statuses(
                 in_flight_count: own.and_then(|it| it.in_flight_count),
                 health_reason: fault
                     .map(describe)
+                    .or_else(|| (own?.state? == WorkloadState::Offline).then(|| LEFT.to_owned()))
                     .or_else(|| own?.health_reason.clone())
                     .or(ejected)
                     .or_else(|| is_waiting.then(|| WAITING.to_owned())),

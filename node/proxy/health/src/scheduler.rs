@@ -382,6 +382,10 @@ impl Scheduler {
         }
         target.monitor = Arc::clone(monitor);
         target.machine.set_settings(settings(&monitor.spec));
+        // The edit may have corrected the monitor, so the member does not wait for `rise` whole intervals.
+        if target.machine.health() == Health::Down {
+            target.verification = Some(Verification::new(Instant::now()));
+        }
         if let Some(probe) = target.under_way.take() {
             probe.abort();
         }

@@ -257,6 +257,23 @@ async fn changed_monitor_probes_at_once_and_keeps_what_was_found() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_member_returns_quickly_after_its_monitor_is_corrected() {
+    let mut fixture = Fixture::new(10);
+    fixture.set_failing(9, true);
+    for (port, expected) in [(Some(9), Health::Down), (None, Health::Up)] {
+        fixture
+            .put_monitor("tcp", |m| {
+                (m.port, m.interval_ms, m.transition_interval_ms) = (port, 60_000, None);
+                (m.rise, m.fall) = (3, 1);
+            })
+            .await;
+        fixture.put_pool("pool", &["tcp"], 1..=1).await;
+        fixture.pass(2_000).await;
+        assert_eq!(fixture.health("pool", 0), expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_members_own_monitor_replaces_the_pools() {
     let mut fixture = Fixture::new(8);
     fixture.put_monitor("m", |_| {}).await;

@@ -17,6 +17,12 @@ pub(super) struct Verification {
     pub(super) has_failed: bool,
 }
 
+impl Verification {
+    pub(super) fn new(since: Instant) -> Self {
+        Self { since, passed_count: 0, has_failed: false }
+    }
+}
+
 impl Scheduler {
     /// Checks the member at once. A probe in progress is not cancelled, so that repeated requests can't starve it.
     pub(crate) fn verify(&mut self, pool: &str, member: &str) {
@@ -29,7 +35,7 @@ impl Scheduler {
         let since = Instant::now();
         for id in ids {
             let Some(target) = self.targets.get_mut(&id) else { continue };
-            target.verification = Some(Verification { since, passed_count: 0, has_failed: false });
+            target.verification = Some(Verification::new(since));
             if target.under_way.is_none() {
                 self.put_in_line(id, since);
             }

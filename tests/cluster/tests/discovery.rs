@@ -253,6 +253,8 @@ async fn consul_instances_can_be_drained_and_the_last_ones_are_kept() -> Result<
     pair.expect_members(&["a", "b", "d"]).await?;
     consul.put("agent/service/maintenance/d?enable=true", &Value::Null).await?;
     pair.expect_members(&["a", "b"]).await?;
+    let shown = pair.ctl("get pool shop").await?;
+    ensure!(shown.contains("in maintenance or deregistered"), "{shown}");
 
     let mut file = pair.file.clone();
     file["discovery_sources"][0]["spec"]["acl_token"] = "".into();
@@ -326,6 +328,11 @@ async fn labels_create_a_site_within_the_allowed_domains() -> Result<()> {
     std::fs::write(&file, pair.ctl("export").await?)?;
     pair.ctl(&format!("apply --prune -f {}", file.display())).await?;
     pair.ctl(&format!("rollback --to {without_sites} --yes")).await?;
+    let labels =
+        json!({ "ballast.lb/controller": ballast_model::spec::discovery_source::CONTROLLER });
+    let site = json!({ "domains": ["old.test"], "virtual_servers": ["http"], "pool": "shop" });
+    let outdated = json!({ "sites": [{ "name": "shop", "labels": labels, "spec": site }] });
+    ensure!(!pair.cluster.apply(&outdated).await?.applied, "a file has replaced the domains");
     let error = pair.ctl("delete site shop").await.err().context("the site was deleted")?;
     ensure!(format!("{error:#}").contains("a container still asks"), "{error:#}");
     expect_no_loss(load).await?;

@@ -480,6 +480,31 @@ async fn a_check_rolls_back_a_quiet_route_whose_requests_all_fail() -> Result<()
     .await
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_check_does_not_confirm_new_members_while_all_clients_stay_on_the_old_ones() -> Result<()>
+{
+    let lab = Lab::loopback()?;
+    let mut shop = Shop::start(Cluster::one_node(&lab).await?, |_| {}).await?;
+    let (_, cookie) = shop.get("a=b").await?;
+    let (old, new) = (shop.origins[0].address, shop.origins[1].address);
+    shop.file["pools"][0]["spec"]["members"] = json!([
+        { "name": "a", "address": old.ip(), "port": old.port(), "admin_state": "draining" },
+        { "name": "b", "address": new.ip(), "port": new.port() },
+    ]);
+    let mut options = ballast_client::ApplyOptions::default();
+    (options.confirm_within_ms, options.write.auto_confirm) = (Some(60_000), true);
+    let client = shop.cluster.client();
+    client.apply_with(&shop.file, &options).await?;
+    wait_for("the check", LIMIT, async || {
+        let _served = shop.expect(&cookie, "v1").await;
+        client.unconfirmed().await.is_ok_and(|it| it.is_empty())
+    })
+    .await?;
+    let problems = client.status().await?.problems;
+    ensure!(problems.iter().any(|it| it.contains("stayed on draining members")), "{problems:?}");
+    Ok(())
+}
+
 /// Waits for the rollback of a checked change during which no request fails.
 async fn expect_rollback_for_pool(change: impl FnOnce(&mut Value)) -> Result<()> {
     let lab = Lab::loopback()?;

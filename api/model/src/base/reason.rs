@@ -175,6 +175,8 @@ pub enum CheckFailure {
     Discovery,
     /// The change sends requests to a pool whose members are all unavailable or failing.
     Unavailable,
+    /// Clients have stayed on draining members, so the new ones are untried.
+    Untried,
     /// The change removes a site or a domain from labels later.
     PendingRemoval,
     /// The change affects calls between sidecars, which the check does not measure.

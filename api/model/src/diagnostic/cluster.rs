@@ -199,6 +199,7 @@ diagnoses! {
                 CheckFailure::SilentNode => phrase!("a node did not report its traffic"),
                 CheckFailure::Discovery => phrase!("a discovery source failed, or listed no instance for a pool"),
                 CheckFailure::Unavailable => phrase!("it sends requests to a pool whose members are all unavailable or failing"),
+                CheckFailure::Untried => phrase!("clients stayed on draining members, so the new members got too few requests"),
                 CheckFailure::PendingRemoval => phrase!("it would have removed a site or a domain from labels later"),
                 CheckFailure::Mesh => phrase!("calls in the service mesh are not measured"),
             };

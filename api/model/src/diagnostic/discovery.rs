@@ -37,6 +37,10 @@ diagnoses! {
         /// A container's labels ask for a site or domain that it cannot have.
         SiteRefused(Warning, "discovery_site_refused") { discovery_source: String, name: String, error: String }
         about Subject::new(Kind::DiscoverySource, discovery_source);
-        says "discovery source {discovery_source} cannot publish service {name}: {error}";
+        says "discovery source {discovery_source} cannot apply a label of {whose}: {error}",
+            whose = match name.is_empty() {
+                true => phrase!("a container"),
+                false => phrase!("service {name}", name),
+            };
     }
 }

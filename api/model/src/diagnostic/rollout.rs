@@ -27,7 +27,7 @@ diagnoses! {
         CanaryDown(Warning, "rollout_canary_down") { site: String, pool: String }
         about Subject::new(Kind::Site, site);
         says "site {site}: the rollout to pool {pool} was rolled back, because that pool had no available member on at \
-              least one node";
+              least one node, or its discovery source listed no healthy instance";
 
         /// A rollout has waited for more than 5 minutes until every node finds an available member in its canary.
         Unready(Warning, "rollout_unready") { site: String, pool: String }

@@ -481,7 +481,7 @@ pub struct MemberStatus {
     /// TLS handshake error or a protocol violation in the response.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_error: Option<MemberError>,
-    /// A description of any change made by the member's agent, such as `agent reports weight 50%`.
+    /// A description of any change made by the member's agent or discovery source, such as `agent reports weight 50%`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub agent: Option<String>,
 }

@@ -41,9 +41,13 @@ pub struct DiscoveredMember {
 }
 
 impl DiscoveredMember {
+    fn name(&self) -> String {
+        format!("{}@{}", self.instance, self.address)
+    }
+
     fn declared_by(&self, service: &PoolService) -> MemberSpec {
         MemberSpec {
-            name: Some(format!("{}@{}", self.instance, self.address)),
+            name: Some(self.name()),
             weight: if self.is_leaving { 0 } else { self.weight },
             connection_limit: service.connection_limit,
             admin_state: if self.is_leaving { AdminState::Draining } else { AdminState::Enabled },
@@ -244,6 +248,12 @@ impl PoolObserved {
             self.discovered.as_ref().is_some_and(|it| it.contains_key(&service.key()))
         };
         !spec.dns_members.iter().all(is_known) || !spec.services.iter().all(is_listed)
+    }
+
+    /// The names of the members that have left their service.
+    pub(crate) fn leaving(&self) -> BTreeSet<String> {
+        let members = self.discovered.iter().flat_map(|it| it.values()).flatten();
+        members.filter(|it| it.is_leaving).map(DiscoveredMember::name).collect()
     }
 
     pub(crate) fn advice(&self, name: &str, address: SocketAddr) -> Option<Advice> {

@@ -323,7 +323,7 @@ fn compile(
             && state.is_some_and(|state| state.health.is_up())
     };
     let is_any_serving = specs.iter().zip(&names).any(serves);
-    let mut orders = Vec::new();
+    let (mut orders, leaving) = (Vec::new(), with.observed.leaving());
     let members = specs.iter().zip(&names).map(|(spec, name)| {
         let kept = kept.remove(&(&**name, spec.socket_address()));
         let is_new = kept.is_none();
@@ -351,9 +351,11 @@ fn compile(
             state.ramp_from(with.now_ms);
         }
         let advice = with.observed.advice(name, spec.socket_address());
+        let has_left = spec.weight == 0 && leaving.contains(&**name);
+        let left = has_left.then(|| "in maintenance or deregistered at its source".to_owned());
         let mut spec = spec.clone();
         let weight_fraction = advice.map_or(1.0, |advice| advice.follow(&mut spec));
-        state.notes.set_agent(advice.map(|advice| advice.to_string()));
+        state.notes.set_agent(left.or_else(|| advice.map(|advice| advice.to_string())));
         let learned = Learned {
             at_ms: with.now_ms,
             // A change without a quorum keeps the pool's revision and time. It was made on this node, by this clock.

@@ -77,6 +77,7 @@ impl Feature for Discovery {
         errors: &'a mut FieldErrors,
     ) -> BoxFuture<'a, Answer<()>> {
         Box::pin(async move {
+            sites::managed::keep(config, draft);
             match draft {
                 AnyDraft::DiscoverySource(draft) => {
                     token::seal(app.store.keys(), config, draft, errors)

@@ -24,6 +24,9 @@ pub(crate) struct Members {
     pub(crate) is_udp: bool,
     /// Whether another service of the pool has a healthy instance, so that none that fails its checks needs to be kept.
     pub(crate) has_others: bool,
+    /// Whether the entry's tags were edited since the last update. The members that they no longer select then get no drain
+    /// time, so that the edit can be judged, and undone, by its effect on clients.
+    pub(crate) is_edited: bool,
     present: Vec<DiscoveredMember>,
     /// Each with the end of its drain, oldest first.
     leaving: Vec<(DiscoveredMember, Instant)>,
@@ -62,9 +65,10 @@ impl Members {
         let addresses: BTreeSet<_> = found.iter().map(|it| it.address).collect();
         let until = now + Duration::from_secs(service.drain_s.into());
         let before = std::mem::replace(&mut self.present, found);
-        self.leaving.extend(
-            before.into_iter().map(|it| (DiscoveredMember { is_leaving: true, ..it }, until)),
-        );
+        let is_edited = std::mem::take(&mut self.is_edited);
+        let drained =
+            before.into_iter().filter(|it| !is_edited || self.held.contains(&it.instance));
+        self.leaving.extend(drained.map(|it| (DiscoveredMember { is_leaving: true, ..it }, until)));
         self.leaving.retain(|(it, _)| {
             // Its persistent sessions would fail.
             let is_broken = has_stopped(it) || condition(it) == Some(Condition::NotReady);
@@ -224,6 +228,14 @@ mod tests {
         let end = members.expire(Instant::now()).unwrap();
         assert_eq!((members.expire(end), members.all().len()), (None, 1));
         assert_eq!(after(&service, &[BOTH, &[("a2", 2, Ready)], BOTH]).1, "a1 a2");
+    }
+
+    #[test]
+    fn members_that_an_edit_deselects_lose_their_sessions_at_once() {
+        let (mut members, _) = after(&PoolService::new("s", "a"), &[BOTH]);
+        members.is_edited = true;
+        members.update(&PoolService::new("s", "b"), &listing(BOTH), Instant::now());
+        assert_eq!(members.all().iter().map(|it| &*it.instance).collect::<Vec<_>>(), ["b1"]);
     }
 
     #[test]

@@ -16,6 +16,7 @@ use ballast_model::{
     Rejection, Resource, ResourceRef, SiteSpec, Spec, message,
 };
 
+pub(crate) mod managed;
 pub(crate) mod task;
 pub(crate) mod warnings;
 

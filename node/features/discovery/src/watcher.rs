@@ -191,8 +191,11 @@ impl Task {
                             .1,
                     )
                 };
-                let members =
-                    entries.get(&key).or_else(edited).map_or_else(stored, |it| it.members.clone());
+                let members = entries.get(&key).or_else(edited).map_or_else(stored, |before| {
+                    let mut members = before.members.clone()?;
+                    members.is_edited |= before.service.tags != service.tags;
+                    Some(members)
+                });
                 wanted.insert(feed.clone(), source);
                 let held = pool
                     .spec

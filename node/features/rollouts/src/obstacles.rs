@@ -15,6 +15,8 @@ use crate::windows::{is_abandoned, waiting_count};
 
 /// A member counts as failing after this many failed requests in a row.
 const FAILURE_MIN_COUNT: u64 = 3;
+/// Members that replace others must have served this many requests.
+const TRIED_MIN_COUNT: u64 = 30;
 
 /// Why healthy traffic would not show that the change is harmless. `affected` has its resources and all that use them,
 /// and `sample` their traffic.
@@ -55,11 +57,24 @@ pub(crate) async fn find(
         if is_down && needed.iter().any(|it| it.1 == pool.name) {
             return Some(CheckFailure::Unavailable);
         }
+        if is_untried(&pool.name, &nodes()) {
+            return Some(CheckFailure::Untried);
+        }
         let members = nodes().flat_map(|it| &it.members).filter(|it| it.pool == pool.name);
         (sample.awaits_responses(&RolloutSettings::new(""), [0, members.map(waiting_count).sum()])
             && has_only_sampled_requests(config, &pool.name, affected))
         .then_some(CheckFailure::Hanging)
     })
+}
+
+/// Whether the pool's recent requests went to other members than the enabled ones, as persistent sessions do during a drain.
+fn is_untried<'a>(pool: &str, nodes: &(impl Iterator<Item = &'a NodeStatus> + Clone)) -> bool {
+    let members = nodes.clone().flat_map(|it| &it.members);
+    let enabled = members.filter(|it| it.pool == pool && it.admin_state == AdminState::Enabled);
+    let tried_count: u64 = enabled.map(|it| it.requests_total).sum();
+    let pools = nodes.clone().flat_map(|it| &it.pools).filter(|it| it.name == pool);
+    let recent_count: u64 = pools.map(|it| it.recent.count).sum();
+    tried_count < TRIED_MIN_COUNT && recent_count >= tried_count + TRIED_MIN_COUNT
 }
 
 /// Whether all that use the pool directly are affected, and send it HTTP requests.

@@ -71,7 +71,7 @@ fn members(spec: &PoolSpec, observed: &Observed) -> Table {
                     node.node.as_str().into(),
                     Field::toned(health, tone),
                     seen.in_flight.into(),
-                    seen.reason.as_str().into(),
+                    reason(seen),
                 ]);
                 table.row(row);
             }
@@ -195,6 +195,11 @@ fn undeclared(node: &str, seen: &MemberStatus) -> Vec<Field> {
         node.into(),
         Field::toned(health, tone),
         seen.in_flight.into(),
-        seen.reason.as_str().into(),
+        reason(seen),
     ]
+}
+
+fn reason(seen: &MemberStatus) -> Field {
+    let advice = seen.agent.as_ref().map(|it| format!("{it}; ")).unwrap_or_default();
+    format!("{advice}{}", seen.reason).into()
 }

@@ -63,6 +63,18 @@ fn domains(config: &Config, site: &str) -> String {
 }
 
 #[test]
+fn a_write_keeps_the_sources_that_labels_have_chosen_and_its_other_settings() {
+    let (before, _) = apply(&config(), &["a blog blog.test"], true);
+    let (moved, _) = apply(&before, &["b blog blog.test"], true);
+    let mut old = before.pools.get("blog").unwrap().to_draft();
+    old.spec.outlier_ejection = None;
+    let mut draft = AnyDraft::Pool(old);
+    managed::keep(&moved, &mut draft);
+    let AnyDraft::Pool(Draft { spec, .. }) = draft else { unreachable!() };
+    assert_eq!((spec.services, spec.outlier_ejection), (vec![PoolService::new("b", "blog")], None));
+}
+
+#[test]
 fn a_site_is_withdrawn_when_another_site_protects_its_containers() {
     let claims = ["a blog blog.test"];
     let (config, _) = apply(&config(), &claims, true);

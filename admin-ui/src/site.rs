@@ -238,7 +238,7 @@ impl Site {
     /// The sections of the form with missing or invalid input.
     pub(crate) fn missing(&self, index: &Index) -> Vec<Part> {
         let is_taken = index.find(self.kind(), &self.name).is_some();
-        let source = Some(&self.certificate).filter(|_| self.protocol.ends_tls());
+        let source = self.protocol.ends_tls().then_some(&self.certificate);
         let faults = [
             (self.name.is_empty() || is_taken, Part::Name),
             (self.address.trim().parse::<IpAddr>().is_err(), Part::Address),

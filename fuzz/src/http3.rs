@@ -46,7 +46,7 @@ fn section(encoded: &[u8]) -> String {
     }
     let lines = fields.lines();
     assert!(lines.len() <= 2 * LIMITS.max_bytes && !lines.contains(&0));
-    for end in [b'\r', b'\n'] {
+    for end in *b"\r\n" {
         assert_eq!(lines.iter().filter(|byte| **byte == end).count(), fields.len());
     }
     String::from_utf8_lossy(lines).into_owned()

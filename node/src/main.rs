@@ -18,6 +18,7 @@ mod view;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use ballast_features as _;
 use ballastd_process::memory::Allocator;
 use clap::{CommandFactory, Parser, Subcommand};
 

@@ -16,7 +16,6 @@ use crate::fnv;
 use crate::process::{self, Step};
 use crate::setup;
 use crate::stamp;
-use crate::wasm::{self, Toolchain};
 use crate::workspace;
 
 mod inputs;
@@ -37,6 +36,7 @@ const MODULE: &str = "ballast_admin_ui";
 /// The one that loads its later parts.
 const LOADER: &str = "__wasm_split";
 const PACKAGE: &str = "ballast-admin-ui";
+const TARGET: &str = "wasm32-unknown-unknown";
 
 /// Views of one type however they are made up: each type has code of its own.
 const ERASED_VIEWS: &str = "--cfg=erase_components";
@@ -95,7 +95,7 @@ fn build_fresh(sources: &str) -> Result<PathBuf> {
     let mut compile = cargo("build")?;
     let step = Step::start("console: compiling for WebAssembly");
     process::run(&mut compile)?;
-    let module = target_dir().join(wasm::TARGET).join(format!("wasm/{PACKAGE}.wasm"));
+    let module = target_dir().join(TARGET).join(format!("wasm/{PACKAGE}.wasm"));
     let folder = workspace::root().join("target/admin-ui");
     let bound = folder.join("bound");
     let first = split(&module, &bound)?;
@@ -121,6 +121,7 @@ pub(crate) fn check() -> Result<()> {
 }
 
 pub(crate) fn compress(folder: &Path) -> Result<()> {
+    setup::require_node()?;
     let mut node = Command::new("node");
     process::run(node.args(["-e", COMPRESS, "--"]).args(workspace::files(folder, &[])))
 }
@@ -137,13 +138,12 @@ fn target_dir() -> PathBuf {
 /// Installs the console's tools, and returns `cargo VERB` for WebAssembly.
 pub(crate) fn cargo(verb: &str) -> Result<Command> {
     setup::console_tools()?;
-    let toolchain = Toolchain::detect()
-        .context("no compiler for WebAssembly; `cargo xtask setup` brings one")?;
+    setup::rust::add_target(TARGET)?;
     let library = library_remapping()?;
     let mut cargo = Command::new("cargo");
     cargo
         .args([verb, "--package", PACKAGE, "--features", "app"])
-        .args(["--profile", "wasm", "--target", wasm::TARGET])
+        .args(["--profile", "wasm", "--target", TARGET])
         .arg("--target-dir")
         .arg(target_dir())
         .current_dir(workspace::root())
@@ -154,7 +154,6 @@ pub(crate) fn cargo(verb: &str) -> Result<Command> {
         .env("CARGO_INCREMENTAL", "0")
         .env_remove("RUSTC_WORKSPACE_WRAPPER")
         .env_remove("RUSTFLAGS");
-    toolchain.configure(&mut cargo);
     Ok(cargo)
 }
 
@@ -164,7 +163,7 @@ fn library_remapping() -> Result<String> {
     let version = process::output(Command::new("rustc").arg("-vV"))?;
     let commit = version.lines().find_map(|line| line.strip_prefix("commit-hash: "));
     let commit = commit.context("`rustc -vV` prints no commit hash")?;
-    let folder = setup::library_source()?;
+    let folder = setup::rust::library_source()?;
     Ok(format!("--remap-path-prefix={}=/rustc/{commit}/library", folder.display()))
 }
 

@@ -8,6 +8,7 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 use clap::{Parser, Subcommand};
+use unicode_ident as _;
 
 mod bench;
 mod build;
@@ -31,7 +32,6 @@ mod stamp;
 mod sweep;
 mod test;
 mod vm;
-mod wasm;
 mod workspace;
 mod xdp;
 

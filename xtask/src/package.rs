@@ -164,7 +164,7 @@ fn install_program(
     let to = tree.join("usr/bin").join(name);
     copy(from, &to, 0o755)?;
     // The names of functions stay: backtraces of users have them.
-    process::run(objcopy()?.arg("--strip-debug").arg(&to))?;
+    process::run(crate::setup::rust::objcopy()?.arg("--strip-debug").arg(&to))?;
     let manual = manual.join(name);
     fs::create_dir_all(&manual)?;
     process::run(Command::new(&to).arg("manual").arg(&manual))?;
@@ -180,16 +180,6 @@ fn install_program(
         copy(&manual.join(script), &tree.join("usr/share").join(place), 0o644)?;
     }
     Ok(())
-}
-
-/// LLVM's `objcopy`, which comes with Rust. GNU's breaks a program that BOLT has laid out.
-fn objcopy() -> Result<Command> {
-    let place = |name| -> Result<PathBuf> {
-        Ok(process::output(Command::new("rustc").args(["--print", name]))?.trim().into())
-    };
-    let mut objcopy = Command::new(place("target-libdir")?.with_file_name("bin/rust-objcopy"));
-    objcopy.env("LD_LIBRARY_PATH", place("sysroot")?.join("lib"));
-    Ok(objcopy)
 }
 
 /// Makes the Debian package of a tree.

@@ -38,7 +38,7 @@ const ARTIFACTS: [Artifact; 2] = [
         folder: "node/xdp/program",
         former_folder: "node/l4-xdp",
         stamp: "node/xdp/loader/program/SOURCE",
-        recipe: &["xtask/src/xdp.rs", "xtask/src/setup.rs"],
+        recipe: &["xtask/src/xdp.rs", "xtask/src/setup/rust.rs"],
         check: xdp::check,
         reproduce: xdp::reproduce,
         cargo: xdp::cargo,

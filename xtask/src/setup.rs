@@ -5,16 +5,16 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Instant;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, ensure};
 
 use crate::process::{self, Step};
-use crate::wasm;
 use crate::workspace;
 
 pub(crate) mod conda;
 pub(crate) mod debian;
 pub(crate) mod peers;
 pub(crate) mod python;
+pub(crate) mod rust;
 
 /// What the caller is about to do; each step includes the ones above it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -34,6 +34,9 @@ pub(crate) enum Purpose {
 /// Brings the machine to where `purpose` can begin.
 pub(crate) fn run(purpose: Purpose) -> Result<()> {
     let started = Instant::now();
+    if purpose >= Purpose::Test {
+        require_node()?;
+    }
     debian::install(purpose)?;
     if purpose >= Purpose::Test {
         let (first, second) = process::both(
@@ -63,7 +66,7 @@ pub(crate) fn cargo_deny() -> Result<()> {
 }
 
 /// Builds the manual's site.
-pub(crate) const MDBOOK_VERSION: &str = "0.5.2";
+pub(crate) const MDBOOK_VERSION: &str = "0.5.4";
 
 /// Installs mdBook unless that version is on the `PATH`, and returns its path.
 pub(crate) fn mdbook() -> Result<PathBuf> {
@@ -79,7 +82,7 @@ pub(crate) fn mdbook() -> Result<PathBuf> {
     if !program.is_file() {
         let step = Step::start("mdbook (compiles for some minutes, once)");
         let options = ["--locked", "--no-default-features", "--features=search"];
-        install_crate("mdbook", MDBOOK_VERSION, &root, &options)?;
+        process::run(cargo_install("mdbook", MDBOOK_VERSION, &root).args(options))?;
         step.done();
     }
     Ok(program)
@@ -87,57 +90,14 @@ pub(crate) fn mdbook() -> Result<PathBuf> {
 
 /// What a changed console is built with.
 pub(crate) fn console_tools() -> Result<()> {
-    debian::install_programs(&["nodejs", "npm"])?;
-    wasm::install()?;
+    install_npm_packages()?;
     install_wasm_bindgen()?;
-    install_wasm_split()?;
-    install_npm_packages()
-}
-
-/// What a changed program for the kernel is built with. Returns its linker.
-pub(crate) fn xdp_tools() -> Result<PathBuf> {
-    if !library_source()?.join("core").is_dir() {
-        let step = Step::start("sources of Rust's library");
-        process::run(Command::new("rustup").args(["component", "add", "rust-src"]))
-            .context("eBPF needs the library's sources: rustup component add rust-src")?;
-        step.done();
-    }
-    if let Some(found) = process::find("bpf-linker") {
-        return Ok(found);
-    }
-    let root = workspace::tools_dir()?.join(format!("bpf-linker-{BPF_LINKER_VERSION}"));
-    let program = root.join("bin/bpf-linker");
-    if !program.is_file() {
-        let packages = ["llvm-22-dev", "libpolly-22-dev", "libzstd-dev", "zlib1g-dev"];
-        debian::install_packages(&packages)?;
-        let step = Step::start("bpf-linker (compiles for a minute, once)");
-        let features = ["--no-default-features", "--features=llvm-22"];
-        install_crate("bpf-linker", BPF_LINKER_VERSION, &root, &features)?;
-        step.done();
-    }
-    Ok(program)
-}
-
-/// Links programs for the kernel. Its LLVM must not be older than the compiler's.
-const BPF_LINKER_VERSION: &str = "0.13.0";
-/// Where Debian has that LLVM.
-const LLVM: &str = "/usr/lib/llvm-22";
-
-/// Where the sources of Rust's library are, or will be.
-pub(crate) fn library_source() -> Result<PathBuf> {
-    let sysroot = process::output(Command::new("rustc").args(["--print", "sysroot"]))?;
-    Ok(Path::new(sysroot.trim()).join("lib/rustlib/src/rust/library"))
-}
-
-/// What takes an object apart.
-pub(crate) fn objcopy() -> Option<PathBuf> {
-    let own = Path::new(LLVM).join("bin/llvm-objcopy");
-    if own.is_file() { Some(own) } else { process::find("llvm-objcopy") }
+    install_wasm_split()
 }
 
 /// What drives the console in a browser.
 pub(crate) fn browser() -> Result<()> {
-    debian::install_programs(&["chromium-headless-shell", "nodejs", "npm"])?;
+    debian::install_programs(&["chromium-headless-shell"])?;
     install_npm_packages()
 }
 
@@ -165,7 +125,7 @@ fn install_wasm_bindgen() -> Result<()> {
     let step =
         Step::start(format!("wasm-bindgen-cli {version} (compiles for 1 to 2 minutes, once)"));
     let root = program.ancestors().nth(2).context("the tool lies two folders deep")?;
-    install_crate("wasm-bindgen-cli", &version, root, &[])?;
+    process::run(&mut cargo_install("wasm-bindgen-cli", &version, root))?;
     step.done();
     Ok(())
 }
@@ -186,30 +146,23 @@ fn install_wasm_split() -> Result<()> {
     let step =
         Step::start(format!("wasm-split-cli {WASM_SPLIT_VERSION} (compiles for a minute, once)"));
     let root = program.ancestors().nth(2).context("the tool lies two folders deep")?;
-    install_crate(
-        "wasm_split_cli_support",
-        WASM_SPLIT_VERSION,
-        root,
-        &["--features=build-binary"],
-    )?;
+    let mut install = cargo_install("wasm_split_cli_support", WASM_SPLIT_VERSION, root);
+    process::run(install.arg("--features=build-binary"))?;
     step.done();
     Ok(())
 }
 
 /// Not --locked: lock files of published crates name dependencies that were withdrawn.
-fn install_crate(name: &str, version: &str, root: &Path, features: &[&str]) -> Result<()> {
-    process::run(
-        Command::new("cargo")
-            .args(["install", "--quiet", name, "--version", version, "--root"])
-            .arg(root)
-            .args(features)
-            // bpf-linker asks for it.
-            .env("LLVM_PREFIX", LLVM)
-            // It is at work for a second or two, optimised or not.
-            .env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "0")
-            .env_remove("CARGO_TARGET_DIR")
-            .env_remove("RUSTC_WORKSPACE_WRAPPER"),
-    )
+fn cargo_install(name: &str, version: &str, root: &Path) -> Command {
+    let mut install = Command::new("cargo");
+    install
+        .args(["install", "--quiet", name, "--version", version, "--root"])
+        .arg(root)
+        // It is at work for a second or two, optimised or not.
+        .env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "0")
+        .env_remove("CARGO_TARGET_DIR")
+        .env_remove("RUSTC_WORKSPACE_WRAPPER");
+    install
 }
 
 fn install_cargo_tool(tool: &str, features: &[&str]) -> Result<()> {
@@ -235,8 +188,24 @@ fn install_cargo_tool(tool: &str, features: &[&str]) -> Result<()> {
     Ok(())
 }
 
+/// The oldest supported major version of Node.js, as in `tests/browser/package.json`.
+const NODE_VERSION: u32 = 26;
+
+/// Fails unless Node.js is recent enough. It is not installed here, because Debian's package is too old.
+pub(crate) fn require_node() -> Result<()> {
+    let found = process::output(Command::new("node").arg("--version")).unwrap_or("none".into());
+    let major = found.trim_start_matches('v').split('.').next().and_then(|it| it.parse().ok());
+    ensure!(
+        major >= Some(NODE_VERSION),
+        "Node.js {NODE_VERSION} or newer is required (found: {}); install it from https://nodejs.org/en/download",
+        found.trim()
+    );
+    Ok(())
+}
+
 /// The npm packages of `tests/browser`: Playwright, axe-core, and binaryen for `wasm-opt`.
 fn install_npm_packages() -> Result<()> {
+    require_node()?;
     let folder = workspace::browser_dir();
     let wanted =
         fs::read(folder.join("package.json")).context("reading tests/browser/package.json")?;
@@ -247,9 +216,6 @@ fn install_npm_packages() -> Result<()> {
     hash.update(&fs::read(&lock).unwrap_or_default());
     if fs::read_to_string(&stamp).is_ok_and(|text| text == hash.hex()) {
         return Ok(());
-    }
-    if process::find("npm").is_none() {
-        bail!("npm is missing: install nodejs (18 or newer) and npm");
     }
     let step = Step::start("npm packages: binaryen, @playwright/test, axe-core");
     let verb = if lock.is_file() { "ci" } else { "install" };

@@ -13,7 +13,7 @@ use anyhow::{Context, Result, bail};
 use crate::build;
 use crate::fnv::Fnv;
 use crate::process::{self, Step};
-use crate::setup;
+use crate::setup::rust;
 use crate::stamp;
 use crate::vm;
 use crate::workspace;
@@ -61,8 +61,9 @@ pub(crate) fn reproduce() -> Result<()> {
 
 /// Installs the XDP program's tools, and returns `cargo VERB` for eBPF.
 pub(crate) fn cargo(verb: &str) -> Result<Command> {
-    let linker = setup::xdp_tools()?;
-    let library = format!("--remap-path-prefix={}=", setup::library_source()?.display());
+    rust::add_library_source()?;
+    let linker = rust::bpf_linker()?;
+    let library = format!("--remap-path-prefix={}=", rust::library_source()?.display());
     let mut flags = FLAGS.to_vec();
     flags.push(&library);
     let mut cargo = Command::new("cargo");
@@ -90,7 +91,7 @@ fn compile(folder: &Path) -> Result<()> {
     fs::create_dir_all(folder)?;
     process::run(
         // Remove `.BTF.ext`. It has line info for offsets without an instruction, which the kernel rejects.
-        Command::new(setup::objcopy().context("llvm-objcopy is missing: install llvm")?)
+        rust::objcopy()?
             .args(["--strip-debug", "--remove-section=.BTF.ext", "--remove-section=.rel.BTF.ext"])
             .arg(target.join(TARGET).join("release/ballast"))
             .arg(folder.join("ballast.bpf.o")),

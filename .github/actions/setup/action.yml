@@ -12,7 +12,7 @@ runs:
     # The console's files are compressed by Node.js, so its version is part of a reproducible build.
     - uses: actions/setup-node@v5
       with:
-        node-version: 20
+        node-version: 26
         package-manager-cache: false
     # It also has the record of what `cargo xtask reproduce --changed` may skip.
     - uses: actions/cache@v4

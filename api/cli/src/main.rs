@@ -22,6 +22,7 @@ mod yaml;
 
 use std::process::ExitCode;
 
+use ballast_features as _;
 use clap::Parser;
 
 use crate::command::Cli;

@@ -46,7 +46,7 @@ impl Chain {
     /// Continues with the next older process, after the current one has exited. Returns false if there is none.
     pub(super) fn advance(&self) -> bool {
         let next = |index: usize| (index + 1 < self.links.len()).then_some(index + 1);
-        self.position.fetch_update(Relaxed, Relaxed, next).is_ok()
+        self.position.try_update(Relaxed, Relaxed, next).is_ok()
     }
 
     /// The links to the processes that are still running.

@@ -11,6 +11,8 @@
 //!
 //! Invariant: the log has no hole, and starts right after `purged`.
 
+#![expect(clippy::result_large_err, reason = "openraft decides what its errors hold")]
+
 use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, RangeBounds};

@@ -127,7 +127,6 @@ impl Store {
     }
 
     /// Lets a Raft request through, unless this node is dropping the others or has dropped the sender since it was admitted.
-    #[expect(clippy::result_large_err, reason = "the error is the answer, returned at once")]
     fn pass_fence(&self, node_id: u64) -> Result<RwLockReadGuard<'_, ()>, Response> {
         let passed = self.0.fence.try_read().ok();
         passed.filter(|_| self.snapshot().state.dropped_node(node_id).is_none()).ok_or_else(|| {
@@ -352,14 +351,12 @@ async fn join(State(store): State<Store>, Json(request): Json<JoinRequest>) -> J
     Json(store.admit(request).await)
 }
 
-#[expect(clippy::result_large_err, reason = "the error is the answer, returned at once")]
 fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, Response> {
     serde_json::from_slice(body)
         .map_err(|error| (StatusCode::BAD_REQUEST, error.to_string()).into_response())
 }
 
 /// A node speaks for itself only.
-#[expect(clippy::result_large_err, reason = "the error is the answer, returned at once")]
 fn demand_caller(caller: Caller, node_id: u64) -> Result<(), Response> {
     if caller.node_id == Some(node_id) {
         return Ok(());

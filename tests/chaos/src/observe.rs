@@ -287,7 +287,7 @@ async fn poll_status(recorder: Recorder, node: usize, client: Client) {
 /// Creates monitors that no pool uses, each with a new name.
 async fn write(recorder: Recorder, node: usize, client: Client) {
     let (mut ticks, options) = (every(WRITE_INTERVAL_MS), WriteOptions::new());
-    for number in 0_u64.. {
+    for number in 0..u64::MAX {
         ticks.tick().await;
         let draft =
             Draft::new(format!("write-{}-{number}", node + 1), MonitorSpec::new(MonitorKind::Tcp));

@@ -178,7 +178,7 @@ impl Node {
         let line = self.line().await?.context("it did not start")?;
         let words = line.strip_prefix("has").with_context(|| format!("it said {line:?}"))?;
         let words: Vec<_> = words.split_whitespace().collect();
-        let pairs = words.chunks_exact(2);
+        let pairs = words.as_chunks::<2>().0.iter();
         let pairs = pairs.map(|pair| anyhow::Ok((pair[0].to_owned(), pair[1].parse()?)));
         pairs.collect()
     }

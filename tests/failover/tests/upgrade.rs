@@ -188,7 +188,7 @@ async fn upgrades_during_writes_move_no_address_and_report_no_outage() -> Result
     let before = transitions(&world, 1 - owner).await?.len();
     let peer = world.cluster.client_of(1 - owner).clone();
     let writing = async {
-        for number in 0_u64.. {
+        for number in 0..u64::MAX {
             let mut draft = Draft::new("spare", PoolSpec::default());
             draft.description = number.to_string();
             // It may fail while a leader is elected.

@@ -159,7 +159,7 @@ impl Browser {
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()
-            .with_context(|| format!("starting node (package nodejs) in {}", folder.display()))?;
+            .with_context(|| format!("starting Node.js in {}", folder.display()))?;
         let said = process.stdout.take();
         let mut browser = Self { process, figures: None };
         let reading = tokio::task::spawn_blocking(move || {

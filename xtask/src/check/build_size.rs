@@ -10,6 +10,8 @@ use crate::process;
 
 /// Specs whose decoders are counted. Between them, they contain most others.
 const SPECS: [&str; 3] = ["PolicySpec", "PoolSpec", "VirtualServerSpec"];
+/// What follows a spec's name in the symbol of its decoder.
+const VISIT_MAP: &str = "as serde_core::de::Deserialize>::deserialize::__Visitor as serde_core::de::Visitor>::visit_map::<";
 /// One for JSON text, and one for user input.
 const DECODER_MAX_COUNT: usize = 2;
 
@@ -37,13 +39,16 @@ pub(super) fn features() -> Result<()> {
 /// Fails if `ballastd` contains another copy of a spec's decoder.
 pub(super) fn decoders() -> Result<()> {
     let mut nm = Command::new("nm");
-    nm.args(["--no-sort", "--defined-only"]).arg(build::built("--bin", "ballastd")?);
+    nm.args(["--no-sort", "--defined-only", "--demangle"]).arg(build::built("--bin", "ballastd")?);
     let symbols = process::output(&mut nm).context("nm is in the Debian package binutils")?;
     for spec in SPECS {
-        let visitor = format!("..{spec}$GT$..deserialize..__Visitor");
+        let function = format!("::{spec} {VISIT_MAP}");
         let count = symbols
             .lines()
-            .filter(|it| it.contains(&visitor) && it.contains("9visit_map17h"))
+            .filter_map(|line| {
+                line.splitn(3, ' ').nth(2)?.strip_prefix("<<")?.split_once(&function)
+            })
+            .filter(|(module, arguments)| !module.contains(' ') && !arguments.ends_with('}'))
             .count();
         ensure!(count > 0, "no symbol of ballastd looks like the decoder of {spec}");
         ensure!(

@@ -23,7 +23,7 @@ const ROOTS: [(&str, &str); 3] = [
 
 /// The scripts, styles and icons that mdBook adds to the manual, which `ballastd` embeds: package URL, license and authors.
 const IN_MANUAL: [(&str, &str, &str); 6] = [
-    ("pkg:cargo/mdbook@0.5.2", "MPL-2.0", "the mdBook contributors"),
+    ("pkg:cargo/mdbook@0.5.4", "MPL-2.0", "the mdBook contributors"),
     ("pkg:npm/%40fortawesome/fontawesome-free@6.2.0", "CC-BY-4.0", "Fonticons, Inc."),
     ("pkg:npm/clipboard@2.0.4", "MIT", "Zeno Rocha"),
     ("pkg:npm/elasticlunr@0.9.5", "MIT", "Oliver Nightingale and Wei Song"),

@@ -138,8 +138,6 @@ const PACKAGES: &[Package] = &[
     // The proxy without its service.
     program("tinyproxy-bin", Purpose::Test, "tinyproxy"),
     program("dpkg-dev", Purpose::Test, "dpkg-shlibdeps"),
-    program("nodejs", Purpose::Test, "node"),
-    program("npm", Purpose::Test, "npm"),
     program("mmdebstrap", Purpose::Test, "mmdebstrap"),
     program("openssl", Purpose::Test, "openssl"),
     program("age", Purpose::Test, "age"),

@@ -119,7 +119,7 @@ fn edge(page: Page, route: Route) -> AnyView {
         EdgeState::Idle => "mesh-edge idle",
     };
     let label = move || {
-        let lines = Some(lines.get()).filter(|_| has_label)?;
+        let lines = has_label.then_some(lines.get())?;
         let height = (14 * i32::try_from(lines.len()).ok()? + 6).min(LABEL_HEIGHT);
         let top = y - height / 2;
         let text = |(i, text): (i32, String)| {

@@ -27,7 +27,7 @@ pub(super) async fn sign_in(
 fn secret_of(text: &str) -> Vec<u8> {
     let value = |c: u8| if c.is_ascii_digit() { c - b'2' + 26 } else { c - b'A' };
     let bits: String = text.bytes().map(|c| format!("{:05b}", value(c))).collect();
-    let bytes = bits.as_bytes().chunks_exact(8);
+    let bytes = bits.as_bytes().as_chunks::<8>().0.iter();
     bytes.map(|byte| u8::from_str_radix(std::str::from_utf8(byte).unwrap(), 2).unwrap()).collect()
 }
 

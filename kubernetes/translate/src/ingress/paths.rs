@@ -241,8 +241,10 @@ fn report_duplicates(cx: &mut Context<'_>, locations: &[Location<'_, '_>]) {
         let winner = *first.entry(key).or_insert(id);
         let partial = match test {
             Test::Prefix(_) => Some(*prefixes.entry(bare).or_insert(id)),
-            Test::Start(text) if text.ends_with('/') => Some(*prefixes.entry(bare).or_insert(id))
-                .filter(|_| first.contains_key(&Test::Prefix(bare))),
+            Test::Start(text) if text.ends_with('/') => {
+                let earlier = *prefixes.entry(bare).or_insert(id);
+                first.contains_key(&Test::Prefix(bare)).then_some(earlier)
+            }
             Test::Start(_) => first.get(&Test::Prefix(bare)).copied(),
             _ => None,
         };

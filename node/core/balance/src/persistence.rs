@@ -188,7 +188,7 @@ impl CookieCodec {
     pub fn encode(key: MemberKey) -> CookieValue {
         const DIGITS: &[u8; 16] = b"0123456789abcdef";
         let mut text = [0; Self::VALUE_BYTES];
-        for (pair, byte) in text.chunks_exact_mut(2).zip(key.0) {
+        for (pair, byte) in text.as_chunks_mut::<2>().0.iter_mut().zip(key.0) {
             pair[0] = DIGITS[usize::from(byte >> 4)];
             pair[1] = DIGITS[usize::from(byte & 0xf)];
         }
@@ -203,7 +203,7 @@ impl CookieCodec {
             return None;
         }
         let mut key = [0; MEMBER_KEY_BYTES];
-        for (byte, pair) in key.iter_mut().zip(value.chunks_exact(2)) {
+        for (byte, pair) in key.iter_mut().zip(value.as_chunks::<2>().0.iter()) {
             *byte = nibble(pair[0])? << 4 | nibble(pair[1])?;
         }
         Some(MemberKey(key))

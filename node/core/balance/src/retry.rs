@@ -54,7 +54,7 @@ impl Pool {
         let share = requests * u64::from(policy.budget_percent) / 100;
         let allowed = share + u64::from(policy.budget_min_per_s) * (WINDOW_MS / 1_000);
         let take = |count| (count < allowed).then_some(count + 1);
-        budget.retry_count.fetch_update(Relaxed, Relaxed, take).is_ok()
+        budget.retry_count.try_update(Relaxed, Relaxed, take).is_ok()
     }
 
     /// Counts the pool's requests, unless somebody does so at this moment.

@@ -25,7 +25,7 @@ use crate::template::{Part, Scope, Template};
 const ABSENT: u32 = u32::MAX;
 
 /// The statuses of the application's own pages, to which `expires_s` applies by default.
-const SUCCESSFUL: [RangeInclusive<u16>; 1] = [200..=399];
+const SUCCESSFUL: RangeInclusive<u16> = 200..=399;
 
 /// A change to a header.
 #[derive(Debug)]
@@ -136,7 +136,7 @@ impl HeaderEdit {
         if let Some(is_wanted) = *only {
             match self {
                 Self::ForStatuses(statuses, edit)
-                    if **statuses != SUCCESSFUL && is_wanted(edit.name()) => {}
+                    if **statuses != [SUCCESSFUL] && is_wanted(edit.name()) => {}
                 Self::ForTypes(..) => {}
                 _ => return,
             }
@@ -360,7 +360,7 @@ pub(crate) fn compile(
     }
     for edit in edits.expires_s.into_iter().flat_map(expiry) {
         all.push(match statuses.is_empty() {
-            true => HeaderEdit::ForStatuses(Box::new(SUCCESSFUL), Box::new(edit)),
+            true => HeaderEdit::ForStatuses(Box::new([SUCCESSFUL]), Box::new(edit)),
             false => limited(edit),
         });
     }

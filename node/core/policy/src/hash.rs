@@ -44,16 +44,16 @@ impl KeyHasher {
             self.k0 ^ 0x6c79_6765_6e65_7261,
             self.k1 ^ 0x7465_6462_7974_6573,
         ];
-        let mut chunks = bytes.chunks_exact(8);
+        let (chunks, remainder) = bytes.as_chunks::<8>();
         let mut absorb = |m: u64| {
             v[3] ^= m;
             rounds(&mut v, 2);
             v[0] ^= m;
         };
-        for chunk in &mut chunks {
+        for chunk in chunks {
             absorb(word(chunk));
         }
-        absorb(word(chunks.remainder()) | (bytes.len() as u64) << 56);
+        absorb(word(remainder) | (bytes.len() as u64) << 56);
         v[2] ^= 0xee;
         rounds(&mut v, 4);
         let first = v[0] ^ v[1] ^ v[2] ^ v[3];

@@ -139,7 +139,7 @@ impl Reader {
             let held = if is_current { held } else { this_second };
             (held & ((1 << COUNT_BITS) - 1) < rate).then_some(held + 1)
         };
-        self.rate.fetch_update(Relaxed, Relaxed, take).is_ok()
+        self.rate.try_update(Relaxed, Relaxed, take).is_ok()
     }
 }
 

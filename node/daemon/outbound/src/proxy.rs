@@ -60,7 +60,7 @@ impl ProxyRules {
             "*" => "*,0.0.0.0/0,::/0",
             entry => entry.strip_prefix('*').unwrap_or(entry),
         });
-        let matcher = builder.no(entries.collect::<Vec<_>>().join(",")).build();
+        let matcher = builder.no(entries.collect::<Vec<_>>().join(",")).build_lossy();
         Self { matcher, is_mandatory: config.proxy != ProxySetting::Auto }
     }
 

@@ -8,10 +8,9 @@ use std::net::{IpAddr, SocketAddr};
 
 use netlink_packet_core::{NLM_F_ACK, NLM_F_DUMP, NLM_F_REQUEST};
 use netlink_sys::Socket;
-use netlink_sys::protocols::NETLINK_SOCK_DIAG;
 use rustix::net::sockopt::{Timeout, set_socket_timeout};
 
-use super::{ANSWER_LIMIT, ANSWER_MAX_BYTES, Answers, decode};
+use super::{ANSWER_LIMIT, Answers, decode, receive};
 
 const SOCK_DIAG_BY_FAMILY: u16 = 20;
 const SOCK_DESTROY: u16 = 21;
@@ -153,7 +152,7 @@ fn read_ends(body: &[u8]) -> Option<(SocketAddr, SocketAddr)> {
 }
 
 fn open() -> io::Result<Socket> {
-    let socket = Socket::new(NETLINK_SOCK_DIAG)?;
+    let socket = Socket::new(libc::NETLINK_SOCK_DIAG)?;
     set_socket_timeout(&socket, Timeout::Recv, Some(ANSWER_LIMIT))?;
     Ok(socket)
 }
@@ -208,9 +207,7 @@ impl Query {
         socket.send_to(&request.concat(), &netlink_sys::SocketAddr::new(0, 0), 0)?;
         let mut answers = Answers::default();
         loop {
-            let mut buffer = Vec::with_capacity(ANSWER_MAX_BYTES);
-            socket.recv(&mut buffer, 0)?;
-            if answers.take(&buffer, sequence)? || answers.list.len() >= self.max_count {
+            if answers.take(&receive(socket)?, sequence)? || answers.list.len() >= self.max_count {
                 return Ok(answers);
             }
         }

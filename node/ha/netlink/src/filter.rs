@@ -28,8 +28,8 @@ impl Netlink {
     /// What the kernel said: without `CAP_NET_ADMIN`, or where it has no such filters.
     pub fn prepare_filters(&mut self, device: u32) -> io::Result<()> {
         let mut place = message(device, TcHandle::CLSACT, "clsact")?;
-        place.header.handle = TcHandle { major: u16::MAX, minor: 0 };
-        let request = RouteNetlinkMessage::NewQueueDiscipline(place);
+        place.header.handle = TcHandle::new(u16::MAX, 0);
+        let request = RouteNetlinkMessage::NewQdisc(place);
         match self.tell(&request, NLM_F_CREATE | NLM_F_EXCL) {
             Err(error) if error.raw_os_error() == Some(libc::EEXIST) => Ok(()),
             other => other,
@@ -50,7 +50,7 @@ impl Netlink {
                 TcOption::Bpf(TcFilterBpfOption::ProgName("ballast".to_owned())),
                 TcOption::Bpf(TcFilterBpfOption::Flags(TcBpfFlags::DirectAction)),
             ]));
-            let request = RouteNetlinkMessage::NewTrafficFilter(filter);
+            let request = RouteNetlinkMessage::NewFilter(filter);
             match self.tell(&request, NLM_F_CREATE | NLM_F_EXCL) {
                 Err(error) if error.raw_os_error() == Some(libc::EEXIST) => {}
                 other => return other.map(|()| number),
@@ -65,12 +65,12 @@ impl Netlink {
     /// What the kernel said.
     pub fn remove_filter(&mut self, device: u32, number: u32) -> io::Result<()> {
         let filter = filter(device, number)?;
-        self.tell(&RouteNetlinkMessage::DelTrafficFilter(filter), 0)
+        self.tell(&RouteNetlinkMessage::DelFilter(filter), 0)
     }
 }
 
 fn filter(device: u32, number: u32) -> io::Result<TcMessage> {
-    let ingress = TcHandle { major: u16::MAX, minor: TcHandle::MIN_INGRESS };
+    let ingress = TcHandle::new(u16::MAX, TcHandle::MIN_INGRESS);
     let mut message = message(device, ingress, "bpf")?;
     message.header.handle = number.into();
     // Frames of every protocol (ETH_P_ALL), in the order of the network.

@@ -11,17 +11,19 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use netlink_packet_core::{
-    NLM_F_ACK, NLM_F_CREATE, NLM_F_DUMP, NLM_F_DUMP_INTR, NLM_F_REPLACE, NLM_F_REQUEST,
+    Emitable, NLM_F_ACK, NLM_F_CREATE, NLM_F_DUMP, NLM_F_DUMP_INTR, NLM_F_REPLACE, NLM_F_REQUEST,
     NetlinkMessage,
 };
 use netlink_packet_route::address::{
-    AddressAttribute, AddressFlags, AddressMessage, AddressScope, CacheInfo,
+    AddressAttribute, AddressCacheInfo, AddressFlags, AddressMessage, AddressScope,
 };
 use netlink_packet_route::link::LinkMessage;
 use netlink_packet_route::{AddressFamily, RouteNetlinkMessage};
-use netlink_sys::protocols::NETLINK_ROUTE;
 use netlink_sys::{Socket, SocketAddr};
+use rustix::buffer::spare_capacity;
+use rustix::io::retry_on_intr;
 use rustix::net::sockopt::{Timeout, set_socket_timeout};
+use rustix::net::{RecvFlags, recv};
 
 mod abort;
 mod decode;
@@ -104,7 +106,7 @@ impl Netlink {
     /// # Errors
     /// What the kernel said.
     pub fn open() -> io::Result<Self> {
-        let mut requests = Socket::new(NETLINK_ROUTE)?;
+        let requests = Socket::new(libc::NETLINK_ROUTE)?;
         requests.bind_auto()?;
         requests.connect(&SocketAddr::new(0, 0))?;
         set_socket_timeout(&requests, Timeout::Recv, Some(ANSWER_LIMIT))?;
@@ -167,7 +169,7 @@ impl Netlink {
         // The kernel adds what it does not find, without NLM_F_CREATE too. But before it adds an address with this flag
         // it joins the multicast group of that name, which none of ours is, and refuses (inet_rtm_newaddr(),
         // inet6_addr_add(), since Linux 4.1). On an address that is there the flag does nothing but be shown.
-        let flags = AddressFlags::Mcautojoin;
+        let flags = AddressFlags::McAutoJoin;
         match self.put_address(device, address, prefix_length, lease, flags) {
             Err(error) if error.raw_os_error() == Some(libc::EINVAL) => Ok(false),
             renewed => renewed.map(|()| true),
@@ -184,17 +186,17 @@ impl Netlink {
     ) -> io::Result<()> {
         let mut message = address_message(device, address, prefix_length);
         let lease_s = u32::try_from(lease.as_secs()).unwrap_or(u32::MAX);
-        let mut lifetime = CacheInfo::default();
+        let mut lifetime = AddressCacheInfo::default();
         lifetime.ifa_valid = lease_s;
         // Never the source of connections of the machine's own (RFC 6724 rule 3).
         lifetime.ifa_preferred = if address.is_ipv6() { 0 } else { lease_s };
         message.attributes.push(AddressAttribute::CacheInfo(lifetime));
         if address.is_ipv6() {
             // Another node may have had it until this moment: it is no duplicate.
-            flags |= AddressFlags::Nodad;
+            flags |= AddressFlags::NoDad;
         }
         if prefix_length == if address.is_ipv4() { 32 } else { 128 } {
-            flags |= AddressFlags::Noprefixroute;
+            flags |= AddressFlags::NoPrefixRoute;
         }
         message.attributes.push(AddressAttribute::Flags(flags));
         let request = RouteNetlinkMessage::NewAddress(message);
@@ -233,26 +235,34 @@ impl Netlink {
     }
 
     fn ask(&mut self, request: &RouteNetlinkMessage, flags: u16) -> io::Result<Answers> {
-        self.sequence = self.sequence.wrapping_add(1);
-        let mut message = NetlinkMessage::from(request.clone());
-        message.header.flags = NLM_F_REQUEST | flags;
-        message.header.sequence_number = self.sequence;
-        message.finalize();
-        let mut bytes = vec![0; message.buffer_len()];
-        message.serialize(&mut bytes);
+        let mut bytes = Vec::new();
+        self.encode(request.clone(), flags, &mut bytes)?;
         self.requests.send(&bytes, 0)?;
         let mut answers = Answers::default();
-        loop {
-            let mut buffer = Vec::with_capacity(ANSWER_MAX_BYTES);
-            match self.requests.recv(&mut buffer, 0) {
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
-                other => other?,
-            };
-            if answers.take(&buffer, self.sequence)? {
-                return Ok(answers);
-            }
-        }
+        while !answers.take(&receive(&self.requests)?, self.sequence)? {}
+        Ok(answers)
     }
+
+    /// Appends a request with the next sequence number to `bytes`.
+    fn encode(
+        &mut self,
+        request: RouteNetlinkMessage,
+        flags: u16,
+        bytes: &mut Vec<u8>,
+    ) -> io::Result<()> {
+        self.sequence = self.sequence.wrapping_add(1);
+        let mut message = NetlinkMessage::from(request);
+        message.header.flags = NLM_F_REQUEST | flags;
+        message.header.sequence_number = self.sequence;
+        message.emit(bytes).map_err(io::Error::other)
+    }
+}
+
+/// Receives one datagram. Unlike [`Socket::recv`], it does not need a buffer that was zeroed first.
+fn receive(socket: &Socket) -> io::Result<Vec<u8>> {
+    let mut buffer = Vec::with_capacity(ANSWER_MAX_BYTES);
+    retry_on_intr(|| recv(socket, spare_capacity(&mut buffer), RecvFlags::empty()))?;
+    Ok(buffer)
 }
 
 /// What the kernel answered to one request.

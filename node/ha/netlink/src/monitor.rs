@@ -6,11 +6,10 @@ use std::collections::BTreeMap;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
 
-use netlink_sys::protocols::NETLINK_ROUTE;
 use netlink_sys::{Socket, SocketAddr};
 
 use super::decode::{self, Message};
-use super::{ANSWER_MAX_BYTES, Device, Link};
+use super::{Device, Link, receive};
 
 /// Notices that are read before others have their turn; the rest waits for the next time.
 const NOTICE_MAX_COUNT: usize = 1_024;
@@ -32,9 +31,9 @@ impl Monitor {
     /// # Errors
     /// What the kernel said.
     pub fn open() -> io::Result<Self> {
-        let mut socket = Socket::new(NETLINK_ROUTE)?;
+        let socket = Socket::new(libc::NETLINK_ROUTE)?;
         socket.bind(&SocketAddr::new(0, GROUPS))?;
-        socket.set_non_blocking(true)?;
+        socket.set_nonblocking(true)?;
         Ok(Self { socket, known: BTreeMap::new(), mtus: BTreeMap::new() })
     }
 
@@ -55,9 +54,8 @@ impl Monitor {
     pub fn drain(&mut self) -> io::Result<bool> {
         let mut is_news = false;
         for _ in 0..NOTICE_MAX_COUNT {
-            let mut buffer = Vec::with_capacity(ANSWER_MAX_BYTES);
-            match self.socket.recv(&mut buffer, 0) {
-                Ok(_) => {
+            match receive(&self.socket) {
+                Ok(buffer) => {
                     for message in decode::messages(&buffer) {
                         is_news |= self.take(&message);
                     }
@@ -68,7 +66,6 @@ impl Monitor {
                     self.known.clear();
                     is_news = true;
                 }
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) => return Err(error),
             }
         }

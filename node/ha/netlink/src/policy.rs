@@ -50,9 +50,9 @@ impl Netlink {
         request.header.address_family = family;
         request.attributes.push(RouteAttribute::Table(table));
         // Otherwise the kernel ignores the filter, and lists all tables.
-        self.requests.set_netlink_get_strict_chk(true)?;
+        self.requests.set_netlink_strict_chk(true)?;
         let routes = self.list(&RouteNetlinkMessage::GetRoute(request));
-        self.requests.set_netlink_get_strict_chk(false)?;
+        self.requests.set_netlink_strict_chk(false)?;
         let routes = match routes {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             other => other?,

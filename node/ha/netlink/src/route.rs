@@ -4,13 +4,11 @@ use std::io;
 use std::net::IpAddr;
 use std::os::fd::{AsFd, BorrowedFd};
 
-use netlink_packet_core::{NLM_F_REQUEST, NetlinkMessage};
 use netlink_packet_route::route::{RouteAttribute, RouteMessage};
 use netlink_packet_route::{AddressFamily, RouteNetlinkMessage};
-use netlink_sys::protocols::NETLINK_ROUTE;
 use netlink_sys::{Socket, SocketAddr};
 
-use crate::{ANSWER_MAX_BYTES, Netlink, decode};
+use crate::{Netlink, decode, receive};
 
 const ROUTE_HEADER_BYTES: usize = 12;
 /// `RTAX_MTU` (linux/rtnetlink.h), within the route's metrics.
@@ -58,25 +56,13 @@ impl Netlink {
         let first = self.sequence.wrapping_add(1);
         let mut questions = Vec::new();
         for address in addresses {
-            self.sequence = self.sequence.wrapping_add(1);
-            let mut message = NetlinkMessage::from(route_request(*address));
-            message.header.flags = NLM_F_REQUEST;
-            message.header.sequence_number = self.sequence;
-            message.finalize();
-            let at = questions.len();
-            questions.resize(at + message.buffer_len(), 0);
-            message.serialize(&mut questions[at..]);
+            self.encode(route_request(*address), 0, &mut questions)?;
         }
         self.requests.send(&questions, 0)?;
         let mut answers: Vec<Option<io::Result<Route>>> = addresses.iter().map(|_| None).collect();
         let mut left = answers.len();
         while left > 0 {
-            let mut buffer = Vec::with_capacity(ANSWER_MAX_BYTES);
-            match self.requests.recv(&mut buffer, 0) {
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
-                other => other?,
-            };
-            for message in decode::messages(&buffer) {
+            for message in decode::messages(&receive(&self.requests)?) {
                 let at = message.sequence.wrapping_sub(first) as usize;
                 let Some(answer) = answers.get_mut(at).filter(|answer| answer.is_none()) else {
                     // A late response to an abandoned request.
@@ -139,9 +125,9 @@ impl RouteMonitor {
     /// # Errors
     /// Returns the kernel's error.
     pub fn open() -> io::Result<Self> {
-        let mut socket = Socket::new(NETLINK_ROUTE)?;
+        let socket = Socket::new(libc::NETLINK_ROUTE)?;
         socket.bind(&SocketAddr::new(0, GROUPS))?;
-        socket.set_non_blocking(true)?;
+        socket.set_nonblocking(true)?;
         Ok(Self(socket))
     }
 
@@ -152,13 +138,11 @@ impl RouteMonitor {
     pub fn drain(&mut self) -> io::Result<bool> {
         let mut is_news = false;
         for _ in 0..NOTIFICATION_MAX_COUNT {
-            let mut buffer = Vec::with_capacity(ANSWER_MAX_BYTES);
-            match self.0.recv(&mut buffer, 0) {
+            match receive(&self.0) {
                 Ok(_) => is_news = true,
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
                 // The receive buffer overflowed, so something has changed.
                 Err(error) if error.raw_os_error() == Some(libc::ENOBUFS) => is_news = true,
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) => return Err(error),
             }
         }

@@ -43,7 +43,7 @@ pub(crate) async fn accept(
     let mut handshake = ClientHandshake::new(client);
     let accepted = handshake.accept(tls, challenges, local).await;
     *server_name = handshake.server_name;
-    Ok(Some(accepted?).filter(|_| !handshake.is_validation))
+    Ok((!handshake.is_validation).then_some(accepted?))
 }
 
 /// Answers what a client of PostgreSQL asks before it begins with TLS. One that begins at once is not asked anything.

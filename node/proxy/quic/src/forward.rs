@@ -140,7 +140,7 @@ async fn receive(link: UnixStream, take: impl Fn(Datagram<'_>)) {
 fn encode(datagram: &Datagram<'_>) -> [u8; HEADER_BYTES] {
     let mut header = [datagram.ecn.map_or(0, |ecn| ecn as u8); HEADER_BYTES];
     for (place, address) in
-        header.chunks_exact_mut(ADDRESS_BYTES).zip([datagram.peer, datagram.local])
+        header.as_chunks_mut::<ADDRESS_BYTES>().0.iter_mut().zip([datagram.peer, datagram.local])
     {
         let (ip, scope) = match address {
             SocketAddr::V4(address) => (address.ip().to_ipv6_mapped(), 0),

@@ -62,9 +62,9 @@ impl Socket {
             // Pages that are never written take no memory.
             *storage = vec![0; BATCH_COUNT * MESSAGE_MAX_BYTES];
         }
-        let mut places = storage.chunks_exact_mut(MESSAGE_MAX_BYTES);
+        let mut places = storage.as_chunks_mut::<MESSAGE_MAX_BYTES>().0.iter_mut();
         let mut slices: [_; BATCH_COUNT] =
-            std::array::from_fn(|_| IoSliceMut::new(places.next().unwrap_or_default()));
+            std::array::from_fn(|_| IoSliceMut::new(places.next().map_or(&mut [], |place| place)));
         let (mut metas, mut count) = ([RecvMeta::default(); BATCH_COUNT], 0);
         let DatagramListener { socket, local: bound, .. } = &self.listener;
         // Other errors are reports from the network, which QUIC does not trust.

@@ -14,7 +14,7 @@ use quinn_proto::crypto::{
 use quinn_proto::transport_parameters::TransportParameters;
 use quinn_proto::{ConnectionId, Side, TransportError, TransportErrorCode};
 use rustls::pki_types::CertificateDer;
-use rustls::quic::{self, KeyChange, Secrets, ServerConnection};
+use rustls::quic::{self, KeyChange, Secrets, ServerConnection, Space};
 use rustls::server::{Acceptor, ResolvesServerCertUsingSni};
 use rustls::{AlertDescription, HandshakeKind};
 
@@ -112,7 +112,7 @@ impl Handshake {
             parameters,
         )
         .map_err(|error| alert(AlertDescription::InternalError, error.to_string()))?;
-        read(&mut tls, hello)?;
+        read(&mut tls, hello, Space::Initial)?;
         // Both parsers must have seen the same name, or the client would be served under another name's settings.
         if !Arc::ptr_eq(profiles.of(name.as_deref()), profiles.of(tls.server_name())) {
             let why = "the ClientHello is malformed";
@@ -130,8 +130,8 @@ fn server_name(hello: &[u8]) -> Option<String> {
     acceptor.accept().ok()??.client_hello().server_name().map(str::to_owned)
 }
 
-fn read(tls: &mut ServerConnection, bytes: &[u8]) -> Result<(), TransportError> {
-    tls.read_hs(bytes).map_err(|error| {
+fn read(tls: &mut ServerConnection, bytes: &[u8], space: Space) -> Result<(), TransportError> {
+    tls.read_hs_in_space(bytes, space).map_err(|error| {
         let why = fault::describe_client(&io::Error::other(error));
         alert(tls.alert().unwrap_or(AlertDescription::HandshakeFailure), why)
     })
@@ -175,7 +175,13 @@ impl crypto::Session for Handshake {
 
     fn read_handshake(&mut self, bytes: &[u8]) -> Result<bool, TransportError> {
         if let Some(tls) = &mut self.tls {
-            return read(tls, bytes).map(|()| false);
+            // quinn passes on only the data of the current packet number space, but does not name it.
+            let space = match (tls.is_handshaking(), &self.next_secrets) {
+                (true, None) => Space::Initial,
+                (true, Some(_)) => Space::Handshake,
+                (false, _) => Space::ApplicationData,
+            };
+            return read(tls, bytes, space).map(|()| false);
         }
         self.hello.extend_from_slice(bytes);
         let Some(&[_, a, b, c]) = self.hello.first_chunk() else { return Ok(false) };

@@ -201,7 +201,7 @@ fn tag(hash: u64) -> u64 {
 fn take(even_us: &AtomicU64, rate_per_s: u32, burst_count: u32, now_us: u64) -> bool {
     let cell_us = 1_000_000 / u64::from(rate_per_s.max(1));
     let ahead_max_us = cell_us * u64::from(burst_count.saturating_sub(1));
-    let taken = even_us.fetch_update(Relaxed, Relaxed, |even_us| {
+    let taken = even_us.try_update(Relaxed, Relaxed, |even_us| {
         let base_us = even_us.max(now_us);
         (base_us - now_us <= ahead_max_us).then_some(base_us + cell_us)
     });

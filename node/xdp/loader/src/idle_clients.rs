@@ -116,7 +116,7 @@ fn stray_ack(from: SocketAddr, to: SocketAddr) -> Option<Vec<u8>> {
     // The pseudo-header has the same sum in both families (RFC 9293 §3.1).
     let summed = [&addresses[..], &[0, TCP, 0, TCP_HEADER_BYTES], &segment].concat();
     let sum: u32 =
-        summed.chunks_exact(2).map(|it| u32::from(u16::from_be_bytes([it[0], it[1]]))).sum();
+        summed.as_chunks::<2>().0.iter().map(|it| u32::from(u16::from_be_bytes(*it))).sum();
     let sum = (sum & 0xffff) + (sum >> 16);
     let checksum = !(((sum & 0xffff) + (sum >> 16)) as u16);
     segment[16..18].copy_from_slice(&checksum.to_be_bytes());

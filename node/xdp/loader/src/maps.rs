@@ -108,7 +108,7 @@ impl Maps {
     /// Takes the maps of a loaded eBPF object.
     pub(crate) fn open(parts: &mut Ebpf) -> io::Result<Self> {
         let flows = Flows::of(parts)?;
-        let cpu_count = aya::util::nr_cpus().map_err(|(_, error)| error)?;
+        let cpu_count = aya::util::nr_cpus().map_err(|(_, error)| error)?.get() as usize;
         let mut take = |name: &str| {
             let missing = || io::Error::other(format!("the XDP program has no map {name}"));
             parts.take_map(name).ok_or_else(missing)

@@ -68,7 +68,6 @@ impl Program {
     /// are pinned in `pins` are reused. The others are created and pinned there.
     pub(crate) fn load(flow_max_count: u32, pins: Option<&Path>) -> Result<Loaded, String> {
         let mut loader = EbpfLoader::new();
-        loader.btf(None);
         Flows::prepare(&mut loader, flow_max_count);
         loader.map_max_entries(CLIENTS, flow_max_count);
         if let Some(pins) = pins {

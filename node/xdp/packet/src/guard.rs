@@ -44,7 +44,8 @@ pub(crate) fn is_martian(source: &Address, destination: &Address) -> bool {
     let is_reserved = if source.is_ipv4() {
         first == 0 || first == 127 || first >= 224
     } else {
-        source.0[0].to_ne_bytes()[0] == 0xff || source.0 == [0; 4]
+        // `==` would make the address a 128-bit integer, whose alignment wastes much of the BPF stack.
+        source.0[0].to_ne_bytes()[0] == 0xff || source.is(&Address([0; 4]))
     };
     is_reserved || source.is(destination)
 }

@@ -229,7 +229,7 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
     #[inline(always)]
     fn selection(&self, key: u32) -> Option<&Selection> {
         // SAFETY: the node replaces an element whole, and the kernel frees the old one after this program has ended.
-        unsafe { SELECTIONS.get(key) }
+        unsafe { SELECTIONS.get(&key) }
     }
 
     #[inline(always)]
@@ -305,7 +305,9 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
         per_cpu(&EXPLAINED, 0)?.has_flow = 1;
         // Work on a copy. The real flow would treat the dry run as a client packet, and change its return hop.
         let copy = &mut per_cpu(&COPIES, (flow.flags & flow_flags::TO_CLIENT).into())?.flow;
-        *copy = *flow;
+        // SAFETY: the two are in different maps. An assignment would allow for overlap, and pass the whole flow through
+        // the BPF stack.
+        unsafe { core::ptr::copy_nonoverlapping(flow, copy, 1) };
         Some(copy)
     }
 
@@ -409,7 +411,7 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
     #[inline(always)]
     fn link(&self, interface: u32) -> Option<&Link> {
         // SAFETY: the node replaces a link as a whole, and rarely.
-        unsafe { LINKS.get(interface) }
+        unsafe { LINKS.get(&interface) }
     }
 
     #[inline(always)]
@@ -441,7 +443,9 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
             Some(link) => (link.interface, link.tags),
             None => (asked.ifindex, [KEPT_TAGS, 0]),
         };
-        let hop = Hop { interface, link: Hop::link(asked.dmac, asked.smac), tags };
+        // SAFETY: after a successful lookup, the kernel has written this variant.
+        let macs = unsafe { &asked.__bindgen_anon_6.__bindgen_anon_2 };
+        let hop = Hop { interface, link: Hop::link(macs.dmac, macs.smac), tags };
         Route::Known { hop, is_on_link: next.is(to) }
     }
 
@@ -470,6 +474,10 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
 
     #[inline(always)]
     fn has_connection(&self, key: &FlowKey) -> bool {
+        if !LIVE {
+            // Keeps the parsed packet in memory, as in a live run. Spilled field by field, it exceeds the BPF stack.
+            core::hint::black_box(key);
+        }
         // SAFETY: all zeros is a valid value of this type.
         let mut tuple: bpf_sock_tuple = unsafe { core::mem::zeroed() };
         let size = if key.destination.is_ipv4() {
@@ -515,7 +523,8 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
                 explained.reason = reason;
             }
         } else if let Some(drops) = per_cpu(&DROPS, service)
-            && let Some(count) = drops.0.get_mut(reason as usize)
+            // Without the barrier, the bounds check uses a 32-bit register, which Linux 6.1 does not relate to the index.
+            && let Some(count) = drops.0.get_mut(barrier(reason as usize))
         {
             *count += 1;
         }

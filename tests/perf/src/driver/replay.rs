@@ -6,6 +6,7 @@
 //!
 //! Invariant: a run counts only if every connection was opened, answered and closed, between the right addresses.
 
+use std::ffi::CString;
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::time::Instant;
@@ -83,7 +84,7 @@ pub(crate) fn run(options: &Options) -> Result<Costs> {
     let program = options.program_of.as_ref().map(|name| Device::named(name)?.program());
     let mut program = program.transpose()?;
     if let Some(program) = &mut program {
-        program.attach(DEVICE, XdpMode::Driver)?;
+        program.attach(&CString::new(DEVICE)?, XdpMode::Driver)?;
     }
     let mut spent = [Spent::default(); 3];
     for batch in firsts.chunks(BATCH_COUNT) {
@@ -131,7 +132,7 @@ impl Card {
         let mut object = Ebpf::load(&pass_program::object_of(&DROP_PROGRAM))?;
         let program: &mut Xdp = object.program_mut("pass").context("its program")?.try_into()?;
         program.load()?;
-        program.attach(DEVICE, XdpMode::Driver)?;
+        program.attach(&CString::new(DEVICE)?, XdpMode::Driver)?;
         let mut spent = Spent::default();
         packets.chunks(BATCH_COUNT).try_for_each(|batch| self.write(batch, &mut spent))?;
         Ok(spent.cpu_ns / spent.frame_count as f64)

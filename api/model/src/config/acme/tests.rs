@@ -8,7 +8,7 @@ fn account(challenge: ChallengeType) -> Edit {
     let dns = DnsSettings { hook: "cloudflare".to_owned(), propagation_s: 30 };
     let spec = AcmeAccountSpec {
         challenge,
-        dns: Some(dns).filter(|_| challenge == ChallengeType::Dns01),
+        dns: (challenge == ChallengeType::Dns01).then_some(dns),
         ..AcmeAccountSpec::at("https://ca.test/directory")
     };
     Edit::put(AnyDraft::AcmeAccount(Draft::new("ca", spec)), "ca-uid")

@@ -88,5 +88,5 @@ pub(crate) fn from_hex(text: &str) -> Result<Vec<u8>, StaticMessage> {
         return Err(static_message!("monitor.odd_hex", "must have an even number of digits"));
     }
     // Each digit is below 16, so that two make a byte.
-    Ok(digits.chunks_exact(2).map(|pair| (pair[0] * 16 + pair[1]) as u8).collect())
+    Ok(digits.as_chunks::<2>().0.iter().map(|pair| (pair[0] * 16 + pair[1]) as u8).collect())
 }

@@ -201,7 +201,7 @@ fn assess_member(
     let own_probability = 1.0 - merit.min(1.0 / merit).powi(5);
     let curve = Curve { base: own.base * factor, slope: own.slope * factor };
     if !reference.is_frozen {
-        let curve = Some(curve).filter(|_| own_probability > 0.0);
+        let curve = (own_probability > 0.0).then_some(curve);
         evidence.member.state.learned.set(curve, own_probability, 1.0 - requested);
     }
 

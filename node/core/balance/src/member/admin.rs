@@ -39,7 +39,7 @@ impl AdminControl {
     pub fn set(&self, state: AdminState, drain_until_ms: Option<u64>) {
         self.drain_until_ms.store(drain_until_ms.unwrap_or(NEVER_MS), Relaxed);
         let with_holds = |bits| Some(bits & !STATE_BITS | code(state));
-        let _always_set = self.state.fetch_update(Relaxed, Relaxed, with_holds);
+        let _always_set = self.state.try_update(Relaxed, Relaxed, with_holds);
     }
 
     /// The drain deadline, by this node's clock.

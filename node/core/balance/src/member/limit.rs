@@ -41,7 +41,7 @@ impl MemberState {
 
     pub(crate) fn take_slot(self: &Arc<Self>, limit: u32) -> Option<Slot> {
         let take = |taken| (taken < limit).then_some(taken + 1);
-        self.taken.fetch_update(SeqCst, SeqCst, take).ok()?;
+        self.taken.try_update(SeqCst, SeqCst, take).ok()?;
         Some(Slot::of(self))
     }
 

@@ -288,7 +288,7 @@ impl<'a> Twin<'a> {
         let members = self.setup.members.iter().zip(&self.model.calibration.profiles);
         SimulationReport {
             recorded: Some(self.recorded),
-            before: Some(self.before.clone()).filter(|_| self.fits()),
+            before: self.fits().then(|| self.before.clone()),
             members: members.map(|(member, profile)| profile.capacity(member)).collect(),
             ..report
         }

@@ -283,11 +283,11 @@ impl WindowedCounter {
 }
 
 /// The labels in lower case, each after its length. Every parent's key is a suffix of it.
-pub(crate) fn key<'a>(labels: impl Iterator<Item = &'a [u8]>) -> smallvec::SmallVec<[u8; 256]> {
+pub(crate) fn key<'a>(labels: impl Iterator<Item = &'a [u8]>) -> smallvec::SmallVec<u8, 256> {
     let mut key = smallvec::SmallVec::new();
     for label in labels {
         key.push(label.len() as u8);
-        key.extend_from_slice(label);
+        key.extend(label);
     }
     // Lengths are below 64, and so below the letters.
     key.make_ascii_lowercase();

@@ -156,7 +156,7 @@ impl Shared {
                 continue;
             };
             let (catalog, now_s) = (self.catalog.load(), self.started.elapsed().as_secs() as u32);
-            let mut targets = SmallVec::<[Option<SockaddrStorage>; BATCH_COUNT]>::new();
+            let mut targets = SmallVec::<Option<SockaddrStorage>, BATCH_COUNT>::new();
             for message in batch {
                 let Some(source) = message.address.as_ref().and_then(source_address) else {
                     continue;
@@ -196,7 +196,7 @@ impl Shared {
         outputs: &[Vec<u8>],
         targets: &[Option<SockaddrStorage>],
     ) {
-        let slices: SmallVec<[_; BATCH_COUNT]> =
+        let slices: SmallVec<_, BATCH_COUNT> =
             outputs[..targets.len()].iter().map(|it| [IoSlice::new(it)]).collect();
         let mut at = 0;
         while at < targets.len() {

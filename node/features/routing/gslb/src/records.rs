@@ -54,7 +54,7 @@ fn data(record: &ZoneRecord) -> Option<RData> {
     let value = &record.value;
     Some(match record.kind {
         ZoneRecordType::Txt => {
-            RData::TXT(TXT::from_bytes(value.as_bytes().chunks(STRING_MAX_BYTES).collect()))
+            RData::TXT(TXT::try_new(value.as_bytes().chunks(STRING_MAX_BYTES)).ok()?)
         }
         ZoneRecordType::Caa => {
             let CaaValue { flags, tag, value } = CaaValue::parse(value)?;

@@ -42,7 +42,7 @@ pub struct Query<'a> {
 
 struct Response<'a> {
     metadata: Metadata,
-    answers: SmallVec<[Record; 1]>,
+    answers: SmallVec<Record, 1>,
     authority: Option<&'a Record>,
     additionals: &'a [Record],
     is_client_specific: bool,
@@ -168,7 +168,7 @@ impl Catalog {
         client: IpAddr,
         ipv6: bool,
         random: u64,
-    ) -> Option<SmallVec<[IpAddr; 4]>> {
+    ) -> Option<SmallVec<IpAddr, 4>> {
         let mut choice = name.choose(&self.geoip, client, ipv6, random);
         match (choice.target, choice.addresses.len()) {
             (_, 0)
@@ -201,7 +201,7 @@ impl<'a> Response<'a> {
 
 /// Parses a message whose record counts are those of a query. The parser reserves memory by these counts.
 fn parse(header: &[u8; HEADER_BYTES], bytes: &[u8]) -> Option<Message> {
-    let counts = header[4..].chunks_exact(2).map(|it| u16::from_be_bytes([it[0], it[1]]));
+    let counts = header[4..].as_chunks::<2>().0.iter().map(|it| u16::from_be_bytes(*it));
     let is_plausible = counts.zip([1, 1, 1, 2]).all(|(count, max)| count <= max);
     is_plausible.then(|| Message::from_vec(bytes).ok()).flatten()
 }

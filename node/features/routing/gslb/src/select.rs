@@ -22,7 +22,7 @@ const EARTH_RADIUS_KM: f64 = 6_371.0;
 pub(crate) struct Choice {
     /// The index of the selected target.
     pub(crate) target: Option<usize>,
-    pub(crate) addresses: SmallVec<[IpAddr; 4]>,
+    pub(crate) addresses: SmallVec<IpAddr, 4>,
     pub(crate) is_all_down: bool,
 }
 
@@ -47,7 +47,7 @@ enum Tier {
 }
 
 /// Most names have few targets, and a larger inline array would be copied for every query.
-type Candidates = SmallVec<[Candidate; 4]>;
+type Candidates = SmallVec<Candidate, 4>;
 
 /// The selection for one client.
 struct Selection<'a> {

@@ -26,7 +26,7 @@ const DFA_MAX_BYTES: usize = 1 << 20;
 pub(crate) const GROUP_COUNT: usize = 10;
 
 /// The positions of a match and its groups.
-pub(crate) type Groups = SmallVec<[Option<Range<usize>>; 4]>;
+pub(crate) type Groups = SmallVec<Option<Range<usize>>, 4>;
 
 #[derive(Debug)]
 pub(crate) struct Pattern {

@@ -21,7 +21,7 @@ pub(crate) struct Rule {
     pub(crate) file: Arc<str>,
     pub(crate) line: u32,
     /// All of them must match. They and their targets are inline, because evaluation is limited by cache misses.
-    pub(crate) links: SmallVec<[Link; 1]>,
+    pub(crate) links: SmallVec<Link, 1>,
     pub(crate) message: String,
     pub(crate) tags: Vec<String>,
     pub(crate) is_logged: bool,
@@ -45,9 +45,9 @@ impl Rule {
 #[derive(Clone, Debug)]
 pub(crate) struct Link {
     /// Empty in a `SecAction`.
-    pub(crate) targets: SmallVec<[Target; 1]>,
+    pub(crate) targets: SmallVec<Target, 1>,
     pub(crate) excluded: Vec<Target>,
-    pub(crate) transforms: SmallVec<[Transform; 16]>,
+    pub(crate) transforms: SmallVec<Transform, 16>,
     /// The triggers of all transformations.
     pub(crate) triggers: Traits,
     pub(crate) operator: Operator,
@@ -55,7 +55,7 @@ pub(crate) struct Link {
     pub(crate) captures: bool,
     pub(crate) is_multi_match: bool,
     /// They run for each matching value, even if a later link does not match.
-    pub(crate) assignments: SmallVec<[Assignment; 1]>,
+    pub(crate) assignments: SmallVec<Assignment, 1>,
     /// The variables of persistent collections that it sets, such as `ip.blocked`.
     pub(crate) external_writes: Vec<String>,
     /// Whether it is a `SecAction` that runs in phase 1 of every request, as those of `crs-setup.conf` do.

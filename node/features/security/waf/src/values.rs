@@ -48,7 +48,7 @@ pub(crate) struct Values {
     bytes: Vec<u8>,
     texts: Vec<Text>,
     edges: Vec<Edge>,
-    lists: [SmallVec<[Entry; 2]>; Source::COUNT],
+    lists: [SmallVec<Entry, 2>; Source::COUNT],
     /// See [`Self::list_summary`]. For each list, that of the values comes before that of the names.
     list_summaries: [[(Traits, u8); 2]; Source::COUNT],
     /// The lengths of `texts` and `bytes` after the last input.

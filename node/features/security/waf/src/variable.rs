@@ -193,7 +193,7 @@ pub(crate) struct Target {
     pub(crate) is_count: bool,
     pub(crate) is_excluded: bool,
     /// For `TX`: the selected variables among those whose names are known at compile time.
-    pub(crate) slots: SmallVec<[usize; 2]>,
+    pub(crate) slots: SmallVec<usize, 2>,
 }
 
 impl Target {

@@ -51,7 +51,7 @@ fn ipv4_header(source: Ipv4Addr, destination: Ipv4Addr, length: usize) -> Option
     let mut header =
         [&head[..], &[HOP_LIMIT, PROTOCOL, 0, 0], &source.octets(), &destination.octets()].concat();
     let sum: u32 =
-        header.chunks_exact(2).map(|pair| u32::from(u16::from_be_bytes([pair[0], pair[1]]))).sum();
+        header.as_chunks::<2>().0.iter().map(|pair| u32::from(u16::from_be_bytes(*pair))).sum();
     // Ten words: two folds are enough.
     let sum = (sum & 0xffff) + (sum >> 16);
     let sum = (sum & 0xffff) + (sum >> 16);

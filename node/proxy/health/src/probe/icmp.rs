@@ -86,7 +86,7 @@ fn connect(socket: Socket, address: IpAddr, sources: &[IpAddr]) -> io::Result<Ud
 
 /// RFC 1071, for an even number of bytes.
 fn checksum(bytes: &[u8]) -> u16 {
-    let words = bytes.chunks_exact(2).map(|pair| u16::from_be_bytes([pair[0], pair[1]]));
+    let words = bytes.as_chunks::<2>().0.iter().map(|pair| u16::from_be_bytes(*pair));
     !words.fold(0_u16, |sum, word| {
         let (sum, carry) = sum.overflowing_add(word);
         sum + u16::from(carry)

@@ -108,9 +108,9 @@ impl Inbox {
             // Memory that is not written to yet takes no room.
             *storage = vec![0; BATCH_COUNT * DATAGRAM_MAX_BYTES];
         }
-        let mut places = storage.chunks_exact_mut(DATAGRAM_MAX_BYTES);
+        let mut places = storage.as_chunks_mut::<DATAGRAM_MAX_BYTES>().0.iter_mut();
         let mut slices: [IoSliceMut<'_>; BATCH_COUNT] =
-            std::array::from_fn(|_| IoSliceMut::new(places.next().unwrap_or_default()));
+            std::array::from_fn(|_| IoSliceMut::new(places.next().map_or(&mut [], |place| place)));
         let asked = *ask_count;
         let mut count = 0;
         let received = socket.try_io(Interest::READABLE, || {

@@ -42,8 +42,12 @@ impl Pki {
         stream: TcpStream,
         alpn: &[&str],
     ) -> std::io::Result<TlsStream<TcpStream>> {
-        let mut config =
-            ClientConfig::builder().with_root_certificates(self.ca.roots()).with_no_client_auth();
+        let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+        let mut config = ClientConfig::builder_with_provider(provider)
+            .with_safe_default_protocol_versions()
+            .unwrap()
+            .with_root_certificates(self.ca.roots())
+            .with_no_client_auth();
         config.alpn_protocols = alpn.iter().map(|name| name.as_bytes().to_vec()).collect();
         let name = "a.test".try_into().unwrap();
         within(TlsConnector::from(Arc::new(config)).connect(name, stream)).await

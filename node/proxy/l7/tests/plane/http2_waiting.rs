@@ -154,7 +154,7 @@ async fn uploads_that_wait_leave_others_their_windows() {
 
 /// The window of new streams in a frame of SETTINGS (RFC 9113 §6.5.2).
 fn initial_window(settings: &RawFrame) -> Option<u32> {
-    let entries = settings.payload.chunks_exact(6);
+    let entries = settings.payload.as_chunks::<6>().0.iter();
     let entry = entries.clone().find(|entry| entry[..2] == [0, 4])?;
     Some(u32::from_be_bytes(entry[2..].try_into().unwrap()))
 }

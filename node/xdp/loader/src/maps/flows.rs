@@ -168,7 +168,7 @@ impl Flows {
             let bucket = Bucket(bucket);
             (bucket.candidate(place) == way).then_some(bucket.without(way).0)
         };
-        if self.buckets.word(place.bucket).fetch_update(SeqCst, SeqCst, free).is_err() {
+        if self.buckets.word(place.bucket).try_update(SeqCst, SeqCst, free).is_err() {
             // Another thread has removed it.
             return Ok(None);
         }
@@ -336,7 +336,7 @@ fn unmark(flows: &Flows, at: u32) {
     let unmarked = |bucket: u64| {
         (bucket & Bucket::OVERFLOWED_LATELY == 0).then_some(bucket & !Bucket::OVERFLOWS)
     };
-    let _kept = flows.buckets.word(at).fetch_update(SeqCst, SeqCst, unmarked);
+    let _kept = flows.buckets.word(at).try_update(SeqCst, SeqCst, unmarked);
 }
 
 #[cfg(test)]

@@ -30,7 +30,7 @@ fn open_gate(site: &mut Site, flags: u32) {
     let target = RangeData { address: address("192.0.2.10"), protocol: 6, port: [0, 80], zero: 0 };
     let mut targets: LpmTrie<_, _, u32> =
         LpmTrie::try_from(ebpf.map_mut(program::TARGETS).expect("a map")).expect("a trie");
-    targets.insert(&Key::new(152, target), 7 | HAS_BANS | flags, 0).expect("room");
+    targets.insert(&Key::new(152, target), &(7 | HAS_BANS | flags), 0).expect("room");
     let mut bans: LpmTrie<_, _, u32> =
         LpmTrie::try_from(ebpf.map_mut(program::BANS).expect("a map")).expect("a trie");
     for (network, bits, is_exempt, until_s) in [
@@ -40,7 +40,7 @@ fn open_gate(site: &mut Site, flags: u32) {
     ] {
         bans.insert(
             &Key::new(128 + bits, ban_key(7, is_exempt, true, address(network))),
-            until_s,
+            &until_s,
             0,
         )
         .expect("room");
@@ -48,7 +48,7 @@ fn open_gate(site: &mut Site, flags: u32) {
     let mut names: HashMap<_, [u64; 2], u32> =
         HashMap::try_from(ebpf.map_mut(program::NAMES).expect("a map")).expect("a hash map");
     for (hash, bits) in NameRules::new(&["a.test".into()], &[], false).0 {
-        names.insert([7, hash], bits, 0).expect("room");
+        names.insert(&[7, hash], &bits, 0).expect("room");
     }
 }
 

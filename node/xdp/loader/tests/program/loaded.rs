@@ -145,7 +145,7 @@ fn clear<T: Pod>(ebpf: &mut Ebpf, name: &str, at: u32) {
 pub(crate) fn set_by_cpu<T: Pod>(ebpf: &mut Ebpf, name: &str, at: u32, element: T) {
     let map = ebpf.map_mut(name).expect(name);
     let mut map: PerCpuArray<_, T> = PerCpuArray::try_from(map).expect("an array");
-    let count = aya::util::nr_cpus().expect("a number of CPUs");
+    let count = aya::util::nr_cpus().expect("a number of CPUs").get() as usize;
     let all = PerCpuValues::try_from(vec![element; count]).expect("one for each CPU");
     map.set(at, all, 0).expect("a place");
 }

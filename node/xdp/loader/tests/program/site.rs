@@ -236,7 +236,7 @@ impl Site {
         for mac in &model.own_macs {
             let map = ebpf.map_mut(program::OWN_MACS).expect("OWN_MACS");
             let mut map: HashMap<_, Mac, u32> = HashMap::try_from(map).expect("a map");
-            map.insert(mac, 1, 0).expect("room");
+            map.insert(mac, &1, 0).expect("room");
         }
         for (key, value) in &model.selections {
             let map = ebpf.map_mut(program::SELECTIONS).expect("SELECTIONS");

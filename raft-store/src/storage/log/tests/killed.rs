@@ -19,7 +19,7 @@ fn writes_until_killed() {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).build().unwrap();
     runtime.block_on(async {
         let last = log.get_log_state().await.unwrap().last_log_id.map_or(0, |id| id.index);
-        for index in last + 1.. {
+        for index in last + 1..u64::MAX {
             // Sizes from none to several parts.
             let bytes = (index as usize * 7_919) % 40_000;
             log.blocking_append([entry(index, bytes)]).await.unwrap();

@@ -4,7 +4,6 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 
 use proptest::collection::{btree_map, vec};
 use proptest::option;
-use proptest::prelude::*;
 
 use super::*;
 

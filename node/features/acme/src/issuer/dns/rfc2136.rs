@@ -38,7 +38,7 @@ pub(super) async fn update(
     name.set_fqdn(true);
     let (name, zone) = session.locate(name).await?;
     let mut records = RecordSet::with_ttl(name, RecordType::TXT, TTL_S);
-    records.add_rdata(RData::TXT(TXT::new(vec![value.to_owned()])));
+    records.add_rdata(RData::TXT(TXT::try_from(value.to_owned())?));
     let request = match action {
         Action::Present => update_message::append(records, zone.clone(), false, false),
         Action::Cleanup => update_message::delete_by_rdata(records, zone.clone(), false),

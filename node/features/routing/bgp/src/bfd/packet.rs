@@ -94,8 +94,8 @@ impl Packet {
             self.transmit_interval_us,
             self.receive_interval_us,
         ];
-        for (chunk, word) in bytes[4..].chunks_exact_mut(4).zip(words) {
-            chunk.copy_from_slice(&word.to_be_bytes());
+        for (chunk, word) in bytes[4..].as_chunks_mut::<4>().0.iter_mut().zip(words) {
+            *chunk = word.to_be_bytes();
         }
         bytes
     }

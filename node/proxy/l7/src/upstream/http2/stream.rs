@@ -54,7 +54,6 @@ pub(crate) struct Http2Stream {
 }
 
 /// The state of the request.
-#[expect(clippy::large_enum_variant, reason = "the stream is already boxed")]
 enum Upload {
     /// The head, once it is queued, and whether it ends the stream.
     Head(SendRequest<Bytes>, Option<(Request<()>, bool)>),

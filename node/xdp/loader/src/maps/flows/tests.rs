@@ -12,7 +12,7 @@ use crate::program::OBJECT;
 
 pub(crate) fn table(flow_count: u32) -> Flows {
     let mut loader = EbpfLoader::new();
-    Flows::prepare(loader.btf(None), flow_count);
+    Flows::prepare(&mut loader, flow_count);
     Flows::of(&mut loader.load(OBJECT).expect("making maps takes root and BPF")).unwrap()
 }
 

@@ -32,7 +32,7 @@ options:
     description: Its private key.
     type: str
   force:
-    description: Finishes the rotation even if stopped workloads or tokens still need the old CA. Revokes those workloads.
+    description: Finishes the rotation even if stopped workloads or tokens need the old CA. Revokes those workloads.
     type: bool
     default: false
   wait_timeout:

@@ -94,6 +94,10 @@ async fn groups_are_those_of_the_list_and_the_client_may_choose() {
         let group = agreed(&site, &ca, &hybrid_first).await.map(|(_, group)| group);
         assert_eq!(group, expected, "{allowed:?}");
     }
+    // Any other group would need a HelloRetryRequest, because the client sends a key share only for its first.
+    let classical = [kx_group::X25519, kx_group::SECP256R1, kx_group::SECP384R1];
+    let group = agreed(&site_with(&[]).await, &ca, &classical).await.map(|(_, group)| group);
+    assert_eq!(group, Some(NamedGroup::X25519));
 }
 
 #[tokio::test]

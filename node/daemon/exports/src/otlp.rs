@@ -204,7 +204,7 @@ pub fn headers(path: &Path) -> Result<HeaderMap> {
         // What stands there is secret: errors tell the line's number alone.
         let Some((name, value)) = line.split_once(':') else { bail!("line {number} has no colon") };
         let (Ok(name), Ok(mut value)) =
-            (name.trim().parse::<HeaderName>(), value.trim().parse::<HeaderValue>())
+            (name.trim().parse::<HeaderName>(), HeaderValue::from_bytes(value.trim().as_bytes()))
         else {
             bail!("line {number} is not a valid HTTP header");
         };

@@ -484,7 +484,7 @@ fn page(failure: &Failure) -> Response {
 }
 
 fn redirect(url: &str) -> Answer {
-    let location = HeaderValue::from_str(url).map_err(Failure::internal)?;
+    let location = HeaderValue::from_bytes(url.as_bytes()).map_err(Failure::internal)?;
     let headers = [
         (header::LOCATION, location),
         // This page's URL contains the authorization code.

@@ -146,3 +146,10 @@ fn a_file_of_headers_is_told_by_line_and_never_by_content() {
     let error = headers(file.path()).unwrap_err().to_string();
     assert_eq!(error, "line 2 has no colon");
 }
+
+#[test]
+fn a_header_value_may_contain_text_that_is_not_ascii() {
+    let mut file = tempfile::NamedTempFile::new().unwrap();
+    writeln!(file, "X-Tenant: 北京").unwrap();
+    assert_eq!(headers(file.path()).unwrap()["x-tenant"].as_bytes(), "北京".as_bytes());
+}

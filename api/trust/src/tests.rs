@@ -37,13 +37,17 @@ fn self_signed(
     is_ca: IsCa,
     usages: &[KeyUsagePurpose],
 ) -> (Der, Issuer<'static, KeyPair>) {
-    let (mut params, key) = (params(subject), KeyPair::generate().unwrap());
+    let (mut params, key) =
+        (params(subject), KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap());
     (params.is_ca, params.key_usages) = (is_ca, usages.to_vec());
     (params.self_signed(&key).unwrap().into(), Issuer::new(params, key))
 }
 
 fn issue(params: &CertificateParams, issuer: &Issuer<'_, KeyPair>) -> Der {
-    params.signed_by(&KeyPair::generate().unwrap(), issuer).unwrap().into()
+    params
+        .signed_by(&KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(), issuer)
+        .unwrap()
+        .into()
 }
 
 /// The verdicts on a chain when a server presents it, and when a client does.
@@ -88,7 +92,8 @@ fn only_a_ca_can_issue_and_every_trusted_certificate_matches_itself() {
 #[test]
 fn a_pinned_certificate_cannot_issue_through_an_intermediate_or_for_its_own_subject() {
     let (pinned, issuer) = self_signed("device", IsCa::ExplicitNoCa, &[]);
-    let (mut middle, key) = (params("intermediate"), KeyPair::generate().unwrap());
+    let (mut middle, key) =
+        (params("intermediate"), KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap());
     middle.is_ca = CA;
     let intermediate = middle.signed_by(&key, &issuer).unwrap().into();
     let leaf = issue(&params("someone else"), &Issuer::new(middle, key));
@@ -136,7 +141,8 @@ fn crl(issuer: &Issuer<'_, KeyPair>, number: u64, serials: &[u64]) -> Crl {
 }
 
 fn intermediate(subject: &str, above: &Issuer<'_, KeyPair>) -> (Der, Issuer<'static, KeyPair>) {
-    let (mut params, key) = (params(subject), KeyPair::generate().unwrap());
+    let (mut params, key) =
+        (params(subject), KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap());
     params.is_ca = CA;
     (params.signed_by(&key, above).unwrap().into(), Issuer::new(params, key))
 }
@@ -232,7 +238,9 @@ fn version_1(ca: &Der, issuer: &Issuer<'_, KeyPair>, until_year: u8) -> Der {
             ca.subject().as_raw(),
             &element(0x30, &[&time(1), &time(until_year)]),
             subject,
-            &KeyPair::generate().unwrap().subject_public_key_info(),
+            &KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
+                .unwrap()
+                .subject_public_key_info(),
         ],
     );
     let signature = element(0x03, &[&[0], &issuer.key().sign(&content).unwrap()]);

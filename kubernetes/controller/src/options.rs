@@ -129,7 +129,7 @@ fn ranges<'a>(option: &str, list: impl Iterator<Item = &'a str>) -> Result<BTree
 pub(crate) fn self_signed() -> Result<[String; 2]> {
     let mut parameters = rcgen::CertificateParams::new(["ingress.invalid".to_owned()])?;
     parameters.distinguished_name.push(rcgen::DnType::CommonName, "No certificate for this host");
-    let key = rcgen::KeyPair::generate()?;
+    let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
     Ok([parameters.self_signed(&key)?.pem(), key.serialize_pem()])
 }
 

@@ -107,7 +107,7 @@ impl Authority {
 
 /// A new ECDSA P-256 key.
 pub(crate) fn generate_key() -> Result<KeyPair, IdentityError> {
-    Ok(KeyPair::generate()?)
+    Ok(KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?)
 }
 
 /// Asks for a certificate of `key`, and proves that one has it.

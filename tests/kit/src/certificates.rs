@@ -35,7 +35,7 @@ impl Ca {
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.distinguished_name.push(DnType::CommonName, name);
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        let key = KeyPair::generate().unwrap();
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let pem = params.self_signed(&key).unwrap().pem();
         Self { pem, issuer: Issuer::new(params, key) }
     }
@@ -51,7 +51,7 @@ impl Ca {
         let mut params = CertificateParams::new(names).unwrap();
         params.distinguished_name.push(DnType::CommonName, "leaf");
         adjust(&mut params);
-        let key = KeyPair::generate().unwrap();
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let pem = params.signed_by(&key, &self.issuer).unwrap().pem();
         Leaf { pem, key_pem: key.serialize_pem() }
     }
@@ -81,8 +81,9 @@ impl Leaf {
     /// A self-signed certificate for these names and addresses.
     pub fn self_signed(names: &[&str]) -> Self {
         let names = names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>();
-        let issued = rcgen::generate_simple_self_signed(names).unwrap();
-        Self { pem: issued.cert.pem(), key_pem: issued.signing_key.serialize_pem() }
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
+        let certificate = CertificateParams::new(names).unwrap().self_signed(&key).unwrap();
+        Self { pem: certificate.pem(), key_pem: key.serialize_pem() }
     }
 
     /// The certificate in DER.

@@ -31,7 +31,7 @@ impl TestCa {
         params.distinguished_name.push(DnType::CommonName, "Ballast test CA");
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        let key = KeyPair::generate()?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
         let pem = params.self_signed(&key)?.pem();
         Ok(Self { pem, issuer: Issuer::new(params, key) })
     }
@@ -59,7 +59,7 @@ impl TestCa {
         let first = names.first().map_or("", String::as_str);
         params.distinguished_name.push(DnType::CommonName, first);
         params.use_authority_key_identifier_extension = true;
-        let key = KeyPair::generate()?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
         let certificate = params.signed_by(&key, &self.issuer)?;
         let chain_pem = format!("{}{}", certificate.pem(), self.pem);
         Ok(TestCertificate { chain_pem, key_pem: key.serialize_pem() })

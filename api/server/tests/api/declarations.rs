@@ -121,7 +121,7 @@ async fn certificates_that_clients_will_not_accept_are_warned_of() {
     let admin = node.admin().await;
     node.post(&admin, "/api/v1/apply", declaration()).await.expect(200);
     let declared = |params: CertificateParams| {
-        let key = KeyPair::generate().unwrap();
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let pem = params.self_signed(&key).unwrap().pem();
         json!({
             "certificates": [{ "name": "shop", "spec": {

@@ -84,7 +84,7 @@ async fn a_client_certificate_that_members_would_reject_is_reported() {
     {
         let mut parameters = rcgen::CertificateParams::new(["a.test".to_owned()]).unwrap();
         parameters.extended_key_usages = usages;
-        let key = rcgen::KeyPair::generate().unwrap();
+        let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let chain = parameters.self_signed(&key).unwrap().pem();
         let certificate = json!({ "chain_pem": chain, "private_key_pem": key.serialize_pem() });
         let mut pool = pool(&["10.0.0.1:443"]);

@@ -177,7 +177,7 @@ fn validating_config(challenge: &Challenge) -> Result<ServerConfig, String> {
     let text = |error: rcgen::Error| error.to_string();
     let mut params = CertificateParams::new(vec![challenge.name.clone()]).map_err(text)?;
     params.custom_extensions = vec![CustomExtension::new_acme_identifier(proof.as_ref())];
-    let key = KeyPair::generate().map_err(text)?;
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(text)?;
     let certificate = params.self_signed(&key).map_err(text)?;
     let provider = Arc::new(default_provider());
     let key = PrivateKeyDer::Pkcs8(key.serialize_der().into());

@@ -95,7 +95,9 @@ fn name_mismatch_and_unknown_ca_are_detected() {
     let shown = self_signed().cert;
     let mut params = CertificateParams::new([HOST.to_owned()]).unwrap();
     params.distinguished_name.push(DnType::CommonName, "another authority");
-    let other = params.self_signed(&KeyPair::generate().unwrap()).unwrap();
+    let other = params
+        .self_signed(&KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap())
+        .unwrap();
     let judge = |trusted: &str, name: &'static str| {
         let trusted = Trusted::load(Some(trusted), &mut SystemRoots::default()).unwrap();
         let name = ServerName::try_from(name).unwrap();

@@ -18,7 +18,13 @@ fn list(year: i32) -> String {
         revoked_certs: Vec::new(),
         key_identifier_method: KeyIdMethod::Sha256,
     };
-    list.signed_by(&Issuer::new(authority, KeyPair::generate().unwrap())).unwrap().pem().unwrap()
+    list.signed_by(&Issuer::new(
+        authority,
+        KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
+    ))
+    .unwrap()
+    .pem()
+    .unwrap()
 }
 
 fn server(name: &str, tls: &serde_json::Value) -> Resource<VirtualServerSpec> {

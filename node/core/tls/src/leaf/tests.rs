@@ -16,7 +16,7 @@ fn params(name: &str) -> CertificateParams {
 fn authority(name: &str, by: Option<&Ca>) -> Ca {
     let mut params = params(name);
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    let key = KeyPair::generate().unwrap();
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let der = match by {
         Some(by) => params.signed_by(&key, &by.issuer).unwrap(),
         None => params.self_signed(&key).unwrap(),
@@ -27,7 +27,11 @@ fn authority(name: &str, by: Option<&Ca>) -> Ca {
 fn leaf(by: &Ca, extensions: Vec<CustomExtension>) -> CertificateDer<'static> {
     let mut params = params("leaf");
     params.custom_extensions = extensions;
-    params.signed_by(&KeyPair::generate().unwrap(), &by.issuer).unwrap().der().clone()
+    params
+        .signed_by(&KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(), &by.issuer)
+        .unwrap()
+        .der()
+        .clone()
 }
 
 /// `AuthorityInfoAccess` with one location: the last number of the method is 1 for OCSP, 2 for the
@@ -63,7 +67,11 @@ fn a_common_name_is_a_name_where_there_is_no_other() {
         let mut params = CertificateParams::new(others).unwrap();
         params.distinguished_name = Default::default();
         params.distinguished_name.push(DnType::CommonName, common_name);
-        let der = params.self_signed(&KeyPair::generate().unwrap()).unwrap().der().clone();
+        let der = params
+            .self_signed(&KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap())
+            .unwrap()
+            .der()
+            .clone();
         let facts = facts(&[der]).unwrap();
         (facts.names, facts.is_named_by_subject)
     };

@@ -19,7 +19,13 @@ fn list() -> String {
         revoked_certs: Vec::new(),
         key_identifier_method: KeyIdMethod::Sha256,
     };
-    list.signed_by(&Issuer::new(authority, KeyPair::generate().unwrap())).unwrap().pem().unwrap()
+    list.signed_by(&Issuer::new(
+        authority,
+        KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
+    ))
+    .unwrap()
+    .pem()
+    .unwrap()
 }
 
 #[test]

@@ -12,7 +12,9 @@ use crate::TlsFault;
 
 /// As `openssl req -x509` makes them: for a host, and an authority's.
 fn self_signed(name: &str) -> rcgen::Certificate {
-    params(name).self_signed(&KeyPair::generate().unwrap()).unwrap()
+    params(name)
+        .self_signed(&KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap())
+        .unwrap()
 }
 
 fn params(name: &str) -> CertificateParams {
@@ -53,10 +55,12 @@ fn a_listed_certificate_is_trusted_for_its_name_and_time() {
 
 #[test]
 fn a_certificate_is_trusted_without_the_authority_that_issued_it() {
-    let key = KeyPair::generate().unwrap();
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let issuer = Issuer::new(params("ca"), key);
     let leaf = CertificateParams::new(["origin.internal".to_owned()]).unwrap();
-    let leaf = leaf.signed_by(&KeyPair::generate().unwrap(), &issuer).unwrap();
+    let leaf = leaf
+        .signed_by(&KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(), &issuer)
+        .unwrap();
     assert_eq!(server(&leaf.pem(), &leaf, "origin.internal", 2030), Ok(()));
 }
 
@@ -76,7 +80,7 @@ fn clients_are_known_by_their_own_certificate() {
 fn a_list_that_is_out_of_date_is_called_so() {
     let mut authority = params("ca");
     authority.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    let key = KeyPair::generate().unwrap();
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let pem = authority.self_signed(&key).unwrap().pem();
     let issuer = Issuer::new(authority, key);
     let list = CertificateRevocationListParams {
@@ -89,7 +93,9 @@ fn a_list_that_is_out_of_date_is_called_so() {
     };
     let list = list.signed_by(&issuer).unwrap();
     let client = CertificateParams::new(["client".to_owned()]).unwrap();
-    let client = client.signed_by(&KeyPair::generate().unwrap(), &issuer).unwrap();
+    let client = client
+        .signed_by(&KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(), &issuer)
+        .unwrap();
     let verifier = trusted(&pem).client_verifier(&provider(), &[list.der().clone()], true).unwrap();
     let refused = verifier.verify_client_cert(client.der(), &[], UnixTime::now());
     let refused = refused.unwrap_err();

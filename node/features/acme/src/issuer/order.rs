@@ -420,7 +420,7 @@ mod tests {
 
     #[test]
     fn certificate_already_due_for_renewal_is_rejected() {
-        let key = KeyPair::generate().unwrap();
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let check = |params: &CertificateParams| {
             let chain_pem = params.self_signed(&key).unwrap().pem();
             let sealed = Sealed { key_id: 1, nonce: String::new(), ciphertext: String::new() };

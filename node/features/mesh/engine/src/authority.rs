@@ -56,7 +56,7 @@ impl Authority {
     /// # Errors
     /// Generating or signing failed.
     pub fn generate(trust_domain: &str, now_s: u64) -> Result<Self, CertificateError> {
-        let key = KeyPair::generate()?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
         let mut params =
             params("Ballast mesh CA", &format!("spiffe://{trust_domain}"), now_s, CA_LIFETIME_S)?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
@@ -156,7 +156,7 @@ impl Authority {
         if is_fresh && credentials.ca_fingerprint() == Some(self.fingerprint()) {
             return Ok(());
         }
-        let key = KeyPair::generate()?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
         let params = params(
             path,
             &format!("spiffe://{}/{path}", self.trust_domain),
@@ -228,7 +228,7 @@ impl KeyRequest {
     /// # Errors
     /// Generating or signing failed.
     pub fn generate() -> Result<Self, CertificateError> {
-        let key = KeyPair::generate()?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
         let request_pem = CertificateParams::default().serialize_request(&key)?.pem()?;
         Ok(Self { key_pem: key.serialize_pem(), request_pem })
     }

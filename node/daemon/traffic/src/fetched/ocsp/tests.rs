@@ -49,7 +49,7 @@ impl Responder {
         let mut params = CertificateParams::new(Vec::new()).unwrap();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.distinguished_name.push(DnType::CommonName, "authority");
-        let key = KeyPair::generate().unwrap();
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let ca_pem = params.self_signed(&key).unwrap().pem();
         let dir = tempfile::tempdir().unwrap();
         let revoked = if state == 'R' { "240101000000Z" } else { "" };
@@ -81,7 +81,7 @@ impl Responder {
         let must_staple =
             CustomExtension::from_oid_content(&[1, 3, 6, 1, 5, 5, 7, 1, 24], must_staple);
         params.custom_extensions = vec![access, must_staple];
-        let key = KeyPair::generate().unwrap();
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let leaf = params.signed_by(&key, &self.issuer).unwrap().pem();
         CertificateSpec {
             chain_pem: format!("{leaf}{}", self.ca_pem),

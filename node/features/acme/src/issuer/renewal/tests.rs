@@ -33,13 +33,13 @@ fn renewal_time_is_chosen_once_per_window() {
 async fn authority(answer: fn(&str) -> String) -> (String, String, CertificateDer<'static>) {
     let mut params = CertificateParams::new(Vec::new()).unwrap();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    let key = KeyPair::generate().unwrap();
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let ca_pem = params.self_signed(&key).unwrap().pem();
     let issuer = Issuer::new(params, key);
     let mut leaf = CertificateParams::new(vec!["127.0.0.1".to_owned()]).unwrap();
     leaf.distinguished_name = rcgen::DistinguishedName::new();
     leaf.use_authority_key_identifier_extension = true;
-    let key = KeyPair::generate().unwrap();
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let certificate = leaf.signed_by(&key, &issuer).unwrap().der().clone();
     let key = PrivateKeyDer::Pkcs8(key.serialize_der().into());
     let config = ServerConfig::builder_with_provider(Arc::new(default_provider()))

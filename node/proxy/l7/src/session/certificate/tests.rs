@@ -8,7 +8,9 @@ fn told(adjust: impl FnOnce(&mut CertificateParams)) -> String {
     let mut params = CertificateParams::new(Vec::new()).unwrap();
     params.distinguished_name = rcgen::DistinguishedName::new();
     adjust(&mut params);
-    let issued = params.self_signed(&KeyPair::generate().unwrap()).unwrap();
+    let issued = params
+        .self_signed(&KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap())
+        .unwrap();
     let lines = lines(issued.der()).unwrap();
     assert!(lines.iter().all(|byte| matches!(byte, b' '..=b'~' | b'\r' | b'\n')));
     String::from_utf8(lines.to_vec()).unwrap()

@@ -137,7 +137,7 @@ fn a_name_goes_to_the_certificate_that_lists_it_most_specifically() {
 fn a_valid_certificate_is_served_before_one_that_has_expired_or_is_not_valid_yet() {
     let valid = |name: &str, years: [i32; 2]| {
         let (key, mut leaf) = (
-            KeyPair::generate().unwrap(),
+            KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
             rcgen::CertificateParams::new([name.to_owned()]).unwrap(),
         );
         [leaf.not_before, leaf.not_after] = years.map(|year| rcgen::date_time_ymd(year, 1, 1));

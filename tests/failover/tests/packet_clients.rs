@@ -19,7 +19,8 @@ const SNAT_PORT: u16 = 8_501;
 const BARELY_TOO_LARGE_BYTES: [u64; 4] = [1_473, 1_474, 1_480, 1_481];
 
 /// Source ports of long-lived UDP sockets, such as those of DNS resolvers.
-const FIRST_FIXED_PORT: u16 = 40_000;
+/// Below the ephemeral range, where earlier connections of the client may hold a port.
+const FIRST_FIXED_PORT: u16 = 20_000;
 const FIXED_PORT_COUNT: u16 = 16;
 
 /// Virtual servers with a short idle timeout: name, port, whether they use source NAT, and the expected exit code of

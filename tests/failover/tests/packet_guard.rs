@@ -24,7 +24,8 @@ const SLOW_PORT: u16 = 8_501;
 const OPEN_PORT: u16 = 8_502;
 
 /// The first source port of the clients whose member is predicted.
-const CLIENT_PORT: u16 = 50_000;
+/// Below the ephemeral range, so that no earlier connection of the client holds these ports in `TIME_WAIT`.
+const CLIENT_PORT: u16 = 20_000;
 const CLIENT_COUNT: u16 = 8;
 
 /// Runs a command without the capabilities that are required to load eBPF programs.

@@ -492,7 +492,9 @@ test("a rollout shows how the pools compare, and can be aborted", async () => {
   await api.put("sites/shop", { spec: { domains: spec.domains, virtual_servers: spec.virtual_servers, pool: "shop" } });
   await openShop();
   await button("Start rollout…").click();
-  await dialog().getByLabel("Pool with the new version").selectOption({ label: "shop-next" });
+  const newPool = dialog().getByLabel("Pool with the new version");
+  await expect(newPool.getByRole("option", { name: "shop", exact: true })).toHaveCount(0);
+  await newPool.selectOption({ label: "shop-next" });
   await dialog().getByLabel("Steps (%)").fill("50, 20");
   await button("Start rollout").press("Enter");
   await expect(dialog()).toContainText("ascending order");

@@ -155,6 +155,9 @@ async fn a_canary_that_fails_or_is_slow_is_rolled_back_with_the_evidence() -> Re
         comparison.canary.error_count == 0
             && comparison.canary.average_us > comparison.stable.average_us
     );
+    ensure!(text.contains("pool v2 had too many errors"), "{text}");
+    let problems = shop.cluster.status().await?.problems;
+    ensure!(problems.iter().any(|it| it.contains("its responses were too slow")), "{problems:?}");
 
     shop.control(RolloutAction::Finish).await?;
     shop.expect("a=b", "v1").await?;
@@ -265,7 +268,10 @@ async fn a_second_rollout_does_not_take_back_the_clients_of_an_aborted_one() -> 
     let (version, second) = shop.get(&first).await?;
     ensure!(version == "v1" && !second.is_empty());
     new_canary_client().await?;
-    shop.expect(&format!("{first}; {second}"), "v1").await
+    shop.expect(&format!("{first}; {second}"), "v1").await?;
+    // A client that was idle between the two attempts is divided like a new one.
+    let is_stable = async || shop.get(&first).await.is_ok_and(|it| it.0 == "v1");
+    wait_for("the idle client to reach the stable pool", LIMIT, is_stable).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -397,7 +403,22 @@ async fn the_canary_takes_all_clients_while_the_stable_pool_is_down() -> Result<
     shop.wait_until(|it| it.state == RolloutState::Running).await?;
     shop.file["pools"][0]["spec"]["members"] = json!([]);
     shop.cluster.apply(&shop.file).await?;
-    shop.expect("a=b", "v2").await
+    shop.expect("a=b", "v2").await?;
+    let has_outage = |it: &ClusterStatus| {
+        it.nodes.iter().flat_map(|it| &it.status).any(|it| !it.pool_outages.is_empty())
+    };
+    let status = shop.cluster.wait_for_status("the empty pool", LIMIT, has_outage).await?;
+    ensure!(
+        status.diagnostics.iter().all(|it| it.code != "site_unserved"),
+        "{:?}",
+        status.problems
+    );
+    ensure!(
+        status.diagnostics.iter().any(|it| it.code == "rollout_stable_down"),
+        "{:?}",
+        status.problems
+    );
+    Ok(())
 }
 
 /// Moves the site to `v2` with a confirmed commit that checks itself. Returns the status and the site's pool afterward.

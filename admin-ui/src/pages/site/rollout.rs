@@ -152,7 +152,14 @@ fn progress(rollout: &Rollout) -> AnyView {
             );
             (State::Good, tr!("Promoted"), text)
         }
-        RolloutState::RolledBack => (State::Bad, tr!("Rolled back"), back()),
+        RolloutState::RolledBack => {
+            let cause = match rollout.comparison.unwrap_or_default() {
+                it if it.is_canary_down => say!("Pool {canary} had no available member.", canary),
+                it if it.is_canary_slow => say!("Pool {canary} was too slow.", canary),
+                _ => say!("Pool {canary} had too many errors.", canary),
+            };
+            (State::Bad, tr!("Rolled back"), format!("{cause} {}", back()))
+        }
         RolloutState::Aborted | RolloutState::Finished => (State::Off, tr!("Aborted"), back()),
     };
     let route =

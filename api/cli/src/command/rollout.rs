@@ -135,7 +135,6 @@ impl Start {
         let written =
             context.client()?.start_rollout(site, &settings, &write_options(false)).await?;
         if self.status.watch {
-            super::print_warnings(&written.value);
             return self.status.run(context).await;
         }
         let sentence = format!(
@@ -217,7 +216,14 @@ fn summary(rollout: &rollout::Rollout) -> String {
         }
         RolloutState::Promoted => format!("promoted: pool {canary} gets all new clients"),
         RolloutState::RolledBack => {
-            format!("rolled back at {step}: pool {stable} gets all traffic")
+            let cause = match rollout.comparison.unwrap_or_default() {
+                it if it.is_canary_down => "had no available member",
+                it if it.is_canary_slow => "was too slow",
+                _ => "had too many errors",
+            };
+            format!(
+                "rolled back at {step}, because pool {canary} {cause}: pool {stable} gets all traffic"
+            )
         }
         RolloutState::Aborted => format!("aborted: pool {stable} gets all traffic"),
         RolloutState::Finished => format!("the rollout to pool {canary} is finished"),

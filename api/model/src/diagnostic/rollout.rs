@@ -11,6 +11,7 @@ diagnoses! {
         RolledBack(Warning, "rollout_rolled_back") {
             site: String,
             pool: String,
+            is_slow: bool,
             request_count: u64,
             error_count: u64,
             average_ms: u64,
@@ -19,9 +20,13 @@ diagnoses! {
             stable_average_ms: u64,
         }
         about Subject::new(Kind::Site, site);
-        says "site {site}: the rollout to pool {pool} was rolled back; {error_count} of its {request_count} requests \
-              failed and responses took {average_ms} ms on average, compared with {stable_error_count} of \
-              {stable_request_count} and {stable_average_ms} ms in the stable pool";
+        says "site {site}: the rollout to pool {pool} was rolled back, because {cause}; {error_count} of its \
+              {request_count} requests failed and responses took {average_ms} ms on average, compared with \
+              {stable_error_count} of {stable_request_count} and {stable_average_ms} ms in the stable pool",
+            cause = match is_slow {
+                true => phrase!("its responses were too slow"),
+                false => phrase!("too many of its requests failed"),
+            };
 
         /// A canary has lost all its members. The problem lasts for a day, or until the rollout is finished.
         CanaryDown(Warning, "rollout_canary_down") { site: String, pool: String }
@@ -33,6 +38,12 @@ diagnoses! {
         Unready(Warning, "rollout_unready") { site: String, pool: String }
         about Subject::new(Kind::Site, site);
         says "site {site}: the rollout cannot begin, because pool {pool} has no available member on at least one node";
+
+        /// A rollout's stable pool has no available member, so its canary gets all traffic and cannot be rolled back.
+        StableDown(Warning, "rollout_stable_down") { site: String, pool: String, stable_pool: String }
+        about Subject::new(Kind::Site, site);
+        says "site {site}: pool {stable_pool} has no available member on at least one node, so pool {pool} gets all traffic \
+              there, and the rollout can neither continue nor roll back";
 
         /// A canary gets traffic while the cluster has no quorum.
         Frozen(Warning, "rollout_frozen") { site: String, pool: String }

@@ -31,6 +31,10 @@ const WAITING_SLACK_COUNT: f64 = 5.0;
 pub(crate) const HANGING_MAX_S: u64 = 60;
 /// The recent part of a step is between one and two times this long.
 pub(crate) const RECENT_S: u64 = 60;
+/// A step is searched for incidents of the stable pool in slices of this length.
+pub(crate) const SLICE_S: u64 = 5;
+/// In an incident, the stable pool's error rate is this far above the canary's, or its response time this many percent.
+const INCIDENT_LIMITS: (f64, u32) = (0.01, 100);
 
 /// What a pool has served.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
@@ -66,14 +70,21 @@ pub(crate) enum Verdict {
 
 /// The verdict on a step, and the sample that it rests on. A canary also fails on the `recent` part alone, because a long
 /// good start would hide that it has begun to fail.
-pub(crate) fn decide_step<'a>(
+///
+/// The stable pool's `incidents` are left out, or they would excuse a bad canary. If they make up most of the step, they are
+/// that pool's normal state.
+pub(crate) fn decide_step(
     settings: &RolloutSettings,
-    whole: &'a Sample,
-    recent: &'a Sample,
-) -> (Verdict, &'a Sample) {
-    match (decide(settings, whole), decide(settings, recent)) {
+    [whole, recent, incidents]: [&Sample; 3],
+) -> (Verdict, Sample) {
+    let mut whole = *whole;
+    if incidents.canary.request_count < whole.canary.request_count / 2 {
+        whole.stable = whole.stable.combine(&incidents.stable, u64::saturating_sub);
+        whole.canary = whole.canary.combine(&incidents.canary, u64::saturating_sub);
+    }
+    match (decide(settings, &whole), decide(settings, recent)) {
         (Verdict::Pass | Verdict::Wait, failed @ (Verdict::TooManyErrors | Verdict::TooSlow)) => {
-            (failed, recent)
+            (failed, *recent)
         }
         (verdict, _) => (verdict, whole),
     }
@@ -106,6 +117,17 @@ impl Sample {
         self.duration_s = self.duration_s.max(other.duration_s);
         self.stable = self.stable.combine(&other.stable, u64::saturating_add);
         self.canary = self.canary.combine(&other.canary, u64::saturating_add);
+    }
+
+    /// Adds `slice` if the stable pool was clearly worse than the canary during it.
+    pub(crate) fn add_if_incident(&mut self, slice: &Self) {
+        let swapped = Self { stable: slice.canary, canary: slice.stable, ..*slice };
+        let (excess_us, error_us) = swapped.time_excess(INCIDENT_LIMITS.1);
+        let is_slow = slice.canary.served_count() > 0 && excess_us > FAIL_Z * error_us;
+        if is_slow || swapped.levels(INCIDENT_LIMITS.0).iter().any(|(it, limit)| it.exceeds(*limit))
+        {
+            self.add(slice);
+        }
     }
 
     /// Whether so many of the canary's requests still wait for a response that they could fail it. A request that hangs

@@ -216,6 +216,11 @@ fn control(site: &mut SiteSpec, action: RolloutAction) -> Answer<()> {
     };
     if action.applies_to(state) {
         site.set_rollout(next, now_ms());
+    } else if state == RolloutState::Preparing && action != RolloutAction::Finish {
+        return Err(conflict(message!(
+            "rollout.not_begun",
+            "the rollout has not begun, so its canary gets no traffic yet; wait for the first step, or abort it"
+        )));
     } else if next.state != state || action == RolloutAction::Advance {
         return Err(conflict(message!(
             "rollout.wrong_state",

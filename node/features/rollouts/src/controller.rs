@@ -73,8 +73,11 @@ fn next(rollout: &Rollout, report: &Report) -> Option<(Rollout, &'static str)> {
         let is_ready = report.is_ready && report.sample.duration_s >= wait_s;
         return is_ready.then(|| (next.advanced(), "the canary has an available member"));
     }
-    let (verdict, evidence) = decide_step(&rollout.settings, &report.sample, &report.recent);
-    next.comparison.insert(evidence.comparison()).is_canary_down = report.is_down;
+    let (verdict, evidence) =
+        decide_step(&rollout.settings, [&report.sample, &report.recent, &report.incidents]);
+    let comparison = next.comparison.insert(evidence.comparison());
+    comparison.is_canary_down = report.is_down;
+    comparison.is_canary_slow = verdict == Verdict::TooSlow;
     let rolled_back = next.clone().with_state(RolloutState::RolledBack);
     match verdict {
         _ if report.is_stable_down => None,
@@ -108,6 +111,7 @@ mod tests {
             let report = Report {
                 sample,
                 recent: sample,
+                incidents: Sample::default(),
                 is_ready: true,
                 is_down: false,
                 is_stable_down: false,

@@ -87,11 +87,13 @@ impl Feature for Rollouts {
         &'a self,
         app: &'a App,
         state: &'a State,
-        _nodes: &'a [NodeReport],
+        nodes: &'a [NodeReport],
     ) -> BoxFuture<'a, Problems> {
         let has_quorum = app.store.status().has_quorum;
-        let problem =
-            |(site, rollout): (&Site, _)| problems::of(&site.name, rollout, now_ms(), has_quorum);
+        let problem = |(site, rollout): (&Site, _)| {
+            problems::stable_down(&site.name, rollout, nodes)
+                .or_else(|| problems::of(&site.name, rollout, now_ms(), has_quorum))
+        };
         let faults = rollouts(&state.config).filter_map(problem).collect();
         Box::pin(async { Problems { faults, ..Problems::default() } })
     }

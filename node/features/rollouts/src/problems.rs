@@ -3,6 +3,7 @@
 use ballast_model::Diagnostic;
 use ballast_model::diagnostic::RolloutProblem;
 use ballast_model::spec::site::rollout::{Rollout, RolloutState};
+use ballast_model::status::NodeReport;
 
 const MINUTE_MS: u64 = 60_000;
 const ROLLED_BACK_MS: u64 = 24 * 60 * MINUTE_MS;
@@ -27,6 +28,7 @@ pub(crate) fn of(
             RolloutProblem::RolledBack {
                 site,
                 pool,
+                is_slow: comparison.is_canary_slow,
                 request_count: comparison.canary.request_count,
                 error_count: comparison.canary.error_count,
                 average_ms: comparison.canary.average_us / 1_000,
@@ -45,6 +47,21 @@ pub(crate) fn of(
         _ => return None,
     };
     Some(problem.into())
+}
+
+/// Reports a rollout whose canary has taken over from the stable pool. Clients do not notice, so nothing else reports it.
+pub(crate) fn stable_down(
+    site: &str,
+    rollout: &Rollout,
+    nodes: &[NodeReport],
+) -> Option<Diagnostic> {
+    let (pool, stable_pool) = (rollout.settings.pool.clone(), rollout.stable_pool.clone());
+    let has_taken_over = nodes.iter().flat_map(|it| &it.status).any(|node| {
+        let is_out = |pool: &String| node.pool_outages.iter().any(|it| it.pool == *pool);
+        is_out(&stable_pool) && !is_out(&pool)
+    });
+    (has_taken_over && rollout.state.is_active() && rollout.percent() > 0)
+        .then(|| RolloutProblem::StableDown { site: site.to_owned(), pool, stable_pool }.into())
 }
 
 #[cfg(test)]

@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::analysis::{Counts, RECENT_S, Sample};
+use crate::analysis::{Counts, RECENT_S, SLICE_S, Sample};
 use crate::{Rollouts, Site, Sources, Traffic, rollouts};
 
 /// Path below `/peer/v1/`.
@@ -44,6 +44,10 @@ struct Window {
     opened: Mark,
     /// The start of the recent period, and the mark that replaces it when that is [`RECENT_S`] old.
     recent: [Mark; 2],
+    /// The start of the current slice.
+    slice: Mark,
+    /// The earlier slices in which the stable pool was clearly worse than the canary.
+    incidents: Sample,
     /// The revision of the canary's pool, and its enabled members, when the window was opened.
     version: (u64, BTreeSet<String>),
 }
@@ -70,6 +74,9 @@ pub(crate) struct Report {
     /// The last one to two minutes of `sample`.
     #[serde(default)]
     pub(crate) recent: Sample,
+    /// The parts of `sample` in which the stable pool was clearly worse than the canary.
+    #[serde(default)]
+    pub(crate) incidents: Sample,
     /// Whether the canary has an available member.
     pub(crate) is_ready: bool,
     /// Whether only the stable pool has one. It then gets the canary's requests, so they cause no errors.
@@ -106,8 +113,14 @@ impl Windows {
             let mut window = previous.remove(&step).filter(is_same).unwrap_or_else(|| {
                 let pools = [rollout.stable_pool.clone(), pool.clone()];
                 let opened = self.mark(&pools);
-                Window { pools, opened, recent: [opened; 2], version: (revision, members) }
+                let (incidents, version) = (Sample::default(), (revision, members));
+                Window { pools, opened, recent: [opened; 2], slice: opened, incidents, version }
             });
+            if window.slice.at.elapsed().as_secs() >= SLICE_S {
+                let now = self.mark(&window.pools);
+                window.incidents.add_if_incident(&now.since(&window.slice));
+                window.slice = now;
+            }
             if window.recent[1].at.elapsed().as_secs() >= RECENT_S {
                 window.recent = [window.recent[1], self.mark(&window.pools)];
             }
@@ -118,8 +131,9 @@ impl Windows {
     /// None if this node has not seen the step begin.
     fn report(&self, step: &Step) -> Option<Report> {
         let open = self.lock();
-        let Window { pools, opened, recent, .. } = open.get(step)?;
-        let ([stable, canary], now) = (pools, self.mark(pools));
+        let Window { pools, opened, recent, slice, incidents, .. } = open.get(step)?;
+        let ([stable, canary], now, mut incidents) = (pools, self.mark(pools), *incidents);
+        incidents.add_if_incident(&now.since(slice));
         let serves = |pool: &str| {
             self.pools.borrow().get(pool).is_some_and(|it| it.has_available(1, now_ms()))
         };
@@ -129,6 +143,7 @@ impl Windows {
         Some(Report {
             sample: now.since(opened),
             recent: now.since(&recent[0]),
+            incidents,
             is_ready,
             is_down: !is_ready && serves(stable),
             is_stable_down: is_ready && !serves(stable),
@@ -197,6 +212,7 @@ pub(crate) async fn gather(app: &App, site: &Site, rollout: &Rollout) -> Option<
     reports.into_iter().flatten().reduce(|mut all, other| {
         all.sample.add(&other.sample);
         all.recent.add(&other.recent);
+        all.incidents.add(&other.incidents);
         all.is_ready &= other.is_ready;
         all.waiting_counts =
             [0, 1].map(|i| all.waiting_counts[i].saturating_add(other.waiting_counts[i]));

@@ -46,13 +46,20 @@ fn targets(spec: &Value) -> Vec<(Option<String>, String)> {
     own.into_iter().chain(routes).collect()
 }
 
+/// The pools that `route`, or else the site itself, does not use now, each with its label.
+fn pools(page: Page, route: Option<&str>) -> Vec<(String, String)> {
+    let spec = &page.document.read_untracked()["spec"];
+    let mut routes = spec["routes"].as_array().into_iter().flatten();
+    let route = routes.find(|it| it["name"].as_str() == route);
+    let current = &route.map_or(spec, |it| &it["action"])["pool"];
+    let names = page.live.index.read_untracked().names(Kind::Pool).into_iter();
+    let others = names.filter(|name| current != name).map(|name| (name.clone(), name));
+    [(String::new(), tr!("Select a pool").to_owned())].into_iter().chain(others).collect()
+}
+
 fn form(page: Page, open: RwSignal<bool>) -> AnyView {
     let (defaults, targets) = (RolloutSettings::new(""), targets(&page.document.read()["spec"]));
     let route = RwSignal::new(targets.first().and_then(|it| it.0.clone()));
-    let names =
-        page.live.index.read().names(Kind::Pool).into_iter().map(|name| (name.clone(), name));
-    let pools: Vec<_> =
-        [(String::new(), tr!("Select a pool").to_owned())].into_iter().chain(names).collect();
     let [pool, steps, step_s, errors, latency] = [
         String::new(),
         defaults.steps.iter().map(u8::to_string).collect::<Vec<_>>().join(", "),
@@ -97,6 +104,13 @@ fn form(page: Page, open: RwSignal<bool>) -> AnyView {
     };
     let [route_error, pool_error, steps_error, step_error, errors_error, latency_error] =
         POINTERS.map(|pointer| Signal::derive(move || error_at(pointer)));
+    let pool_field = move || {
+        let pools = pools(page, route.read().as_deref());
+        if pools.iter().all(|it| it.0 != pool.get_untracked()) {
+            pool.set(String::new());
+        }
+        view! { <SelectField label=tr!("Pool with the new version") value=pool choices=pools error=pool_error /> }
+    };
     let failure = move || {
         let (title, problem) = (tr!("Could not start the rollout"), problem.get()?);
         POINTERS
@@ -108,7 +122,7 @@ fn form(page: Page, open: RwSignal<bool>) -> AnyView {
         <form class="stack" novalidate=true on:submit=submit>
             <div class="grid">
                 <SelectField label=tr!("Traffic to move") value=route choices=targets error=route_error />
-                <SelectField label=tr!("Pool with the new version") value=pool choices=pools error=pool_error />
+                {pool_field}
                 <TextField label=tr!("Steps (%)") value=steps error=steps_error />
                 <TextField label=tr!("Minimum time per step (seconds)") value=step_s numeric=true error=step_error />
                 <TextField label=tr!("Allowed increase in errors (percentage points)") value=errors error=errors_error />

@@ -97,6 +97,9 @@ pub struct PoolComparison {
     /// Whether a node had an available member in the stable pool, but none in the canary.
     #[field(omit_default)]
     pub is_canary_down: bool,
+    /// Whether the canary's response time was clearly above its limit.
+    #[field(omit_default)]
+    pub is_canary_slow: bool,
 }
 
 /// What one pool of a rollout served.

@@ -6,6 +6,7 @@ use ballast_model::diagnostic::{MeshProblem, SiteProblem};
 use ballast_model::plan::needs::{self, Need};
 use ballast_model::spec::mesh_service::SITE_CALLER;
 use ballast_model::spec::site::SiteSpec;
+use ballast_model::spec::site::rollout::RolloutState;
 use ballast_model::{Config, Diagnostic, Kind, Persistence};
 
 use super::Fault;
@@ -30,13 +31,8 @@ pub(super) fn problems(
         };
         for (need, is_total) in &site_needs {
             for (fault, nodes) in faults_of(need) {
-                // The stable pool takes the clients of a canary without members, but not those of a route to it.
-                let rollout = site.rollout.as_ref().filter(|it| it.state.is_active());
-                if rollout.is_some_and(|it| {
-                    *need == (Kind::Pool, it.settings.pool.clone())
-                        && faults_of(&(Kind::Pool, it.stable_pool.clone())).next().is_none()
-                        && !is_needed_without_rollout(config, site, need)
-                }) {
+                if substitute(config, site, need).is_some_and(|it| faults_of(&it).next().is_none())
+                {
                     continue;
                 }
                 let is_total = (*is_total && !spares(fault)) || all_pools_fail(nodes);
@@ -52,10 +48,22 @@ pub(super) fn problems(
     problems.collect()
 }
 
-fn is_needed_without_rollout(config: &Config, site: &SiteSpec, need: &(Kind, String)) -> bool {
-    let mut site = site.clone();
-    site.rollout = None;
-    needs::of_site(config, &site).contains_key(need)
+/// The other pool of an active rollout, which takes the clients of `need` if that has no member. None if a route names `need`
+/// too.
+fn substitute(config: &Config, site: &SiteSpec, need: &(Kind, String)) -> Option<(Kind, String)> {
+    let rollout =
+        site.rollout.as_deref().filter(|it| it.state.is_active() && need.0 == Kind::Pool)?;
+    let (state, other) = if need.1 == rollout.settings.pool {
+        (RolloutState::Aborted, &rollout.stable_pool)
+    } else if need.1 == rollout.stable_pool && rollout.percent() > 0 {
+        (RolloutState::Promoted, &rollout.settings.pool)
+    } else {
+        return None;
+    };
+    let mut ended = site.clone();
+    ended.set_rollout(rollout.clone().with_state(state), 0);
+    ended.rollout = None;
+    (!needs::of_site(config, &ended).contains_key(need)).then(|| (Kind::Pool, other.clone()))
 }
 
 /// Sites that use one of the `closed` pools, whose mesh services do not admit `ingress`, without a rule of their own.

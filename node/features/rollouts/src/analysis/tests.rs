@@ -37,6 +37,8 @@ struct Step {
     whole: Sample,
     /// The recent sample, and the one that replaces it.
     recent: [Sample; 2],
+    slice: Sample,
+    incidents: Sample,
 }
 
 impl Step {
@@ -55,13 +57,18 @@ impl Step {
                 false => stable.serve(&mut second.stable, random),
             }
         }
-        for sample in self.recent.iter_mut().chain([&mut self.whole]) {
+        for sample in self.recent.iter_mut().chain([&mut self.whole, &mut self.slice]) {
             sample.add(&Sample { duration_s: sample.duration_s + 1, ..second });
         }
         if self.recent[1].duration_s >= RECENT_S {
             self.recent = [self.recent[1], Sample::default()];
         }
-        decide_step(settings, &self.whole, &self.recent[0]).0
+        let mut incidents = self.incidents;
+        incidents.add_if_incident(&self.slice);
+        if self.slice.duration_s >= SLICE_S {
+            (self.incidents, self.slice) = (incidents, Sample::default());
+        }
+        decide_step(settings, [&self.whole, &self.recent[0], &incidents]).0
     }
 }
 
@@ -126,6 +133,28 @@ fn a_paused_canary_that_begins_to_fail_is_rolled_back_within_two_minutes() {
         };
         assert_eq!(first_failure(STEADY, 3_600), None);
         assert_eq!(first_failure(failing, 120), Some(expected), "seed {seed}");
+    }
+}
+
+#[test]
+fn an_incident_in_the_stable_pool_does_not_excuse_a_bad_canary_or_harm_a_good_one() {
+    let mut settings = RolloutSettings::new("canary");
+    settings.step_s = 40;
+    let (failing, stalled) =
+        (Service { error_rate: 1.0, ..STEADY }, Service { median_us: 3e6, ..STEADY });
+    let cases = [
+        (failing, Service { error_rate: 0.05, ..STEADY }, Verdict::TooManyErrors),
+        (stalled, Service { median_us: 2.0 * STEADY.median_us, ..STEADY }, Verdict::TooSlow),
+        (failing, STEADY, Verdict::Pass),
+        (stalled, STEADY, Verdict::Pass),
+    ];
+    for (seed, (incident, canary, expected)) in (0..200).zip(cases.into_iter().cycle()) {
+        let (mut step, mut random) = (Step::default(), StdRng::seed_from_u64(seed));
+        let mut verdicts = (0..RUN_MAX_S).map(|second| {
+            let stable = if (3..8).contains(&second) { incident } else { STEADY };
+            step.second(&settings, [stable, canary], (45, 50), &mut random)
+        });
+        assert_eq!(verdicts.find(|it| *it != Verdict::Wait), Some(expected), "seed {seed}");
     }
 }
 

@@ -194,18 +194,19 @@ impl<'r> Client<'r> {
         split: &Split,
         now_ms: u64,
     ) -> Option<(bool, u32)> {
+        // A rollout records the clients that it sends to its canary. Any other session in that pool is from earlier.
+        let counts_sessions = !split.rolls_out_to(index);
         if let Some(known) = known {
             let idle_ms = |known| Some(pool.persistence_table().record(known, now_ms)?.idle_ms);
             let chosen = idle_ms(known.in_split(split.record_id())).map(|idle_ms| (false, idle_ms));
-            return chosen.or_else(|| Some((true, idle_ms(known)?)));
+            return chosen.or_else(|| Some((true, idle_ms(known).filter(|_| counts_sessions)?)));
         }
         if self.is_recorded_in(pool, split) {
             return Some((false, 0));
         }
         let (_, position) =
             self.cookies().zip(0..).find(|((_, key), _)| pool.index_of(*key).is_some())?;
-        // A rollout records the clients that it sends to its canary. Any other cookie for that pool is from earlier.
-        Some((true, if split.rolls_out_to(index) { u32::MAX } else { position }))
+        counts_sessions.then_some((true, position))
     }
 
     /// Whether the cookie of `split` names a member of `pool`.

@@ -124,6 +124,10 @@ fn Countdown(waiting: PendingChange, now_ms: Signal<u64>) -> impl IntoView {
     let also = (!change.changed_since.is_empty()).then(
         || view! { <p>{tr!("These later changes by other users would also be rolled back:")}</p> {links(&change.changed_since, change.changed_since.len())} },
     );
+    let check = change.auto_confirm.then(|| {
+        view! { <p>{tr!("Ballast is checking its traffic, and confirms it if that stays healthy. Confirming it now skips the check.")}</p> }
+    });
+    let look = if change.auto_confirm { Look::Plain } else { Look::Primary };
     let busy = RwSignal::new(false);
     let decide = move |stays: bool| {
         busy.set(true);
@@ -140,13 +144,14 @@ fn Countdown(waiting: PendingChange, now_ms: Signal<u64>) -> impl IntoView {
                 <strong role="timer" aria-live="off">
                     {title}
                 </strong>
+                {check}
                 {move || rollback_error(live, index)}
                 {links(&change.resources, change.resource_count)}
                 {also}
                 <div class="button-row start">
                     <Show when=move || session.may(Role::Editor)>
                         <Button
-                            look=Look::Primary
+                            look
                             symbol=Symbol::Up
                             text=tr!("Confirm change")
                             busy

@@ -107,11 +107,18 @@ pub(crate) async fn add_own_problems(call: &Call, status: &mut ClusterStatus) {
             .any(|it| it.index == index && scope::owns_change(scope, config, it))
     };
     let undone = |index: u64| cluster.undone.iter().find(|it| it.index == index);
+    let (problems, history) =
+        (problems(&call.app, &snapshot).await, call.app.store.history().await);
     let sees_evidence = |undone: &UndoneChange| {
         let resource = undone.failed_check.as_ref().and_then(|it| it.resource.as_ref());
-        resource.is_none_or(|it| scope::sees(scope, config, it.kind, &it.name))
+        // The rollback has deleted what the change itself had created.
+        let made = history.records().rev().filter(|it| it.index == undone.index);
+        let mut changed = made.flat_map(|it| &it.changed);
+        resource.is_none_or(|it| {
+            scope::sees(scope, config, it.kind, &it.name) || changed.any(|own| own.resource == *it)
+        })
     };
-    for diagnostic in problems(&call.app, &snapshot).await {
+    for diagnostic in problems {
         let own = match diagnostic.read() {
             Some(ClusterProblem::ChangeUnconfirmed { change, .. }) if is_own(change) => diagnostic,
             Some(ClusterProblem::ChangeNotUndone { change, actor, .. }) if is_own(change) => {

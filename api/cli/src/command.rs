@@ -219,6 +219,7 @@ impl Context {
     pub(crate) fn client(&self) -> Result<Client, Failure> {
         let client = connection::client(&self.environment)?;
         client.set_note(self.note.clone());
+        client.on_warning(|warning| output::note(&format!("warning: {}", safe(warning))));
         Ok(client)
     }
 }
@@ -401,21 +402,12 @@ fn write_options(wait: bool) -> WriteOptions {
     if wait { WriteOptions::new().wait_applied() } else { WriteOptions::new() }
 }
 
-/// Prints the warnings in the response to a write of one resource. Only a resource that was read as JSON has them.
-fn print_warnings(resource: &impl Serialize) {
-    let resource = json!(resource);
-    for warning in resource["warnings"].as_array().into_iter().flatten() {
-        output::note(&format!("warning: {}", safe(warning.as_str().unwrap_or_default())));
-    }
-}
-
 /// Prints what was written: `sentence`, or the resource.
 fn print_written<T: Serialize>(
     output: Output,
     written: &Written<T>,
     sentence: &str,
 ) -> Result<(), Failure> {
-    print_warnings(&written.value);
     if output.is_json() {
         output.json(&json!({
             "index": written.index,

@@ -8,7 +8,7 @@ mod clock;
 mod native;
 
 use std::borrow::Cow;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, OnceLock, PoisonError, RwLock};
 
 use ballast_model::api::{SessionInfo, revision_of_etag};
 use ballast_model::{Problem, problem};
@@ -51,6 +51,7 @@ struct Inner {
     credentials: RwLock<Credentials>,
     /// Why the caller changes what it changes.
     note: RwLock<Option<String>>,
+    on_warning: OnceLock<fn(&str)>,
 }
 
 #[derive(Clone, Default)]
@@ -105,7 +106,7 @@ pub struct Answer {
 impl Client {
     fn assemble(http: Http, credentials: Credentials) -> Self {
         let (credentials, note) = (RwLock::new(credentials), RwLock::default());
-        Self { inner: Arc::new(Inner { http, credentials, note }) }
+        Self { inner: Arc::new(Inner { http, credentials, note, on_warning: OnceLock::new() }) }
     }
 
     /// Where the events are streamed, for a browser's `EventSource`; see [`crate::sse`]. `kinds`:
@@ -131,6 +132,11 @@ impl Client {
     /// Says with all later changes why they are made: the history shows it.
     pub fn set_note(&self, note: Option<String>) {
         *self.inner.note.write().unwrap_or_else(PoisonError::into_inner) = note;
+    }
+
+    /// Calls `handler` with each warning in the response to a write of one resource. Only the first handler is used.
+    pub fn on_warning(&self, handler: fn(&str)) {
+        self.inner.on_warning.get_or_init(|| handler);
     }
 
     /// Sends the CSRF token of that session with all later changes, as sessions kept in cookies need it.
@@ -181,9 +187,21 @@ impl Client {
     async fn send_once(&self, request: &Request) -> Result<Answer, ClientError> {
         let (status, header, body) = self.exchange(request).await?;
         if (200..300).contains(&status) {
-            return Ok(Answer::new(status, &header, body));
+            let answer = Answer::new(status, &header, body);
+            self.report_warnings(request, &answer);
+            return Ok(answer);
         }
         Err(refusal(status, &header, &body, || self.context(request)))
+    }
+
+    fn report_warnings(&self, request: &Request, answer: &Answer) {
+        let is_resource_write = !request.method.is_safe() && answer.revision.is_some();
+        if let Some(handler) = self.inner.on_warning.get().filter(|_| is_resource_write)
+            && let Ok(resource) = answer.json::<Value>()
+        {
+            let warnings = resource["warnings"].as_array().into_iter().flatten();
+            warnings.filter_map(Value::as_str).for_each(handler);
+        }
     }
 
     /// What is being done, for errors.

@@ -347,7 +347,13 @@ fn ListRow(
     let pick = can_select.then(|| view! { <RowCheckbox view name=name.clone() /> });
     let buttons = own.as_ref().map(|own| (own.buttons)(&name));
     let buttons = buttons.map(|buttons| view! { <td class="actions">{buttons}</td> });
-    let label = name.clone();
+    // The name of a discovered member should break before its address, not within it.
+    let label = match name.split_once('@') {
+        Some((instance, address)) => {
+            view! { {format!("{instance}@")}<wbr />{address.to_owned()} }.into_any()
+        }
+        None => name.clone().into_any(),
+    };
     let link = match own {
         Some(RowActions { open, .. }) => {
             let press = move |_| open.run(name.clone());

@@ -266,6 +266,17 @@ async fn consul_instances_can_be_drained_and_the_last_ones_are_kept() -> Result<
 
     deregister(&consul, "a").await?;
     pair.expect_members(&["b"]).await?;
+    let is_draining = async || {
+        pair.ctl("get pool shop").await.map(|it| it.contains(&origins[2].http().to_string()))
+    };
+    ensure!(is_draining().await?);
+    register(&consul, "billing", "x", origins[2].http()).await?;
+    // The drain lasts 60 s.
+    let limit = Duration::from_secs(30);
+    wait_for("the reused address to lose its sessions", limit, async || {
+        is_draining().await.is_ok_and(|it| !it)
+    })
+    .await?;
     deregister(&consul, "b").await?;
     pair.expect_problem("discovery_empty", Some("the last known address remains")).await?;
     register(&consul, "payroll", "p", origins[1].http()).await?;

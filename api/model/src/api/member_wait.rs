@@ -159,11 +159,13 @@ pub fn find_discovered(
     query: &str,
     nodes: &[NodeReport],
 ) -> Vec<String> {
+    // Member names have an underscore for any other character, such as the colons in some of Consul's IDs.
+    let plain = query.replace(|it: char| !it.is_ascii_alphanumeric() && !"._-".contains(it), "_");
     let is_meant = |name: &&String| {
         split_name(name).is_some_and(|(origin, address)| {
             let is_instance = pool.spec.identity_of(name) == origin;
             let is_prefix =
-                origin.strip_prefix(query).is_some_and(|it| it.is_empty() || it.starts_with('.'));
+                origin.strip_prefix(&plain).is_some_and(|it| it.is_empty() || it.starts_with('.'));
             *name == query || query.parse() == Ok(address) || is_instance && is_prefix
         })
     };

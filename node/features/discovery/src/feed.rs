@@ -1,5 +1,6 @@
 //! One running query to a source, and its latest listing: this node's own, or else another node's.
 
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -32,6 +33,8 @@ pub(crate) struct FeedState {
 pub(crate) struct Feed {
     pub(crate) source: Source,
     pub(crate) latest: watch::Receiver<Latest>,
+    /// See [`Outlet::stopped`].
+    pub(crate) stopped: watch::Receiver<BTreeSet<String>>,
     has_failed: bool,
     last: Option<(Arc<Listing>, Instant)>,
     /// The node that `last` is from, if it is another, and whether it has been applied.
@@ -49,11 +52,14 @@ impl Feed {
         wake: &Arc<Notify>,
     ) -> Self {
         let ((sender, latest), mut task) = (watch::channel(None), JoinSet::new());
-        let outlet = Outlet { latest: sender, wake: Arc::clone(wake) };
+        let outlet =
+            Outlet { latest: sender, stopped: watch::Sender::default(), wake: Arc::clone(wake) };
+        let stopped = outlet.stopped.subscribe();
         task.spawn(source.clone().feed(query.clone(), keys.clone(), outlet));
         Self {
             source: source.clone(),
             latest,
+            stopped,
             has_failed: false,
             last: None,
             relayed: None,

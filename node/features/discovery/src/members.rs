@@ -96,6 +96,18 @@ impl Members {
         self.leaving.retain(|it| is_kept(&it.0));
     }
 
+    /// Removes the `stopped` instances, except those that are ready again in a listing from another node.
+    pub(crate) fn remove_stopped(&mut self, stopped: &BTreeSet<String>, listing: Option<&Listing>) {
+        let is_kept = |member: &DiscoveredMember| {
+            let mut instances = listing.iter().flat_map(|it| &it.instances);
+            !stopped.contains(&member.instance)
+                || instances
+                    .any(|it| it.name == member.instance && it.condition == Condition::Ready)
+        };
+        self.present.retain(is_kept);
+        self.leaving.retain(|it| is_kept(&it.0));
+    }
+
     /// The ready instances that fit into the pool. Notes why the others do not.
     fn usable(&mut self, service: &PoolService, listing: &Listing) -> Vec<DiscoveredMember> {
         let is_ready = |it: &&Instance| {
@@ -273,6 +285,16 @@ mod tests {
         let (mut members, _) = after(&service, &[&both, &both[..1]]);
         members.expire(Instant::now() + Duration::from_secs(600));
         assert_eq!(members.all().len(), 2);
+    }
+
+    #[test]
+    fn an_instance_that_was_stopped_as_its_source_failed_is_not_kept() {
+        let (mut members, _) = after(&PoolService::new("s", "a"), &[BOTH]);
+        let stopped = ["a1".to_owned()].into();
+        members.remove_stopped(&stopped, Some(&listing(BOTH)));
+        assert_eq!(members.all().len(), 2);
+        members.remove_stopped(&stopped, None);
+        assert_eq!(members.all().iter().map(|it| &*it.instance).collect::<Vec<_>>(), ["a2"]);
     }
 
     #[test]

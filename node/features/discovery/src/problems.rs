@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ballast_api::context::feature::Problems;
 use ballast_model::diagnostic::{DiscoveryProblem, short};
 use ballast_model::status::NodeReport;
-use ballast_model::{Config, Diagnostic};
+use ballast_model::{Config, Diagnostic, Kind};
 
 use crate::sites;
 
@@ -14,6 +14,10 @@ const REFUSAL_MAX_COUNT: usize = 50;
 
 pub(crate) fn all(config: &Config, nodes: &[NodeReport]) -> Problems {
     let nodes = || nodes.iter().flat_map(|it| &it.status);
+    let can_read = |node: &str, source: &str| {
+        let mut sources = nodes().filter(|it| it.name == node).flat_map(|it| &it.discovery);
+        sources.all(|it| it.name != source || it.error.is_none())
+    };
     let (mut causes, mut services) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
     for (node, source) in
         nodes().flat_map(|node| node.discovery.iter().map(move |it| (&node.name, it)))
@@ -23,7 +27,7 @@ pub(crate) fn all(config: &Config, nodes: &[NodeReport]) -> Problems {
                 discovery_source: source.name.clone(),
                 node: node.clone(),
                 error: short(error),
-                relayed_by: source.relayed_by.clone(),
+                relayed_by: source.relayed_by.clone().filter(|it| can_read(it, &source.name)),
             };
             causes.push(Diagnostic::from(problem).with_error_key(source.error_key.as_deref()));
         }
@@ -37,7 +41,9 @@ pub(crate) fn all(config: &Config, nodes: &[NodeReport]) -> Problems {
             unused.extend(sites::unused(config, pool));
         }
         let empty = || seen.iter().filter(|it| it.1.is_empty);
-        if let Some(member_count) = empty().map(|it| it.1.member_count).min() {
+        if let Some(member_count) = empty().map(|it| it.1.member_count).min()
+            && !is_retired(config, pool)
+        {
             let nodes = empty().map(|it| it.0.clone()).collect();
             causes.push(
                 DiscoveryProblem::Empty {
@@ -79,4 +85,15 @@ pub(crate) fn all(config: &Config, nodes: &[NodeReport]) -> Problems {
         Diagnostic::from(problem).with_error_key(it.why.key.as_deref())
     });
     Problems { causes, faults: faults.collect(), ..Problems::default() }
+}
+
+/// Whether a rollout has replaced this pool of a label site, and nothing else uses it. Its containers are expected to stop.
+pub(crate) fn is_retired(config: &Config, pool: &str) -> bool {
+    let mut is_retired = sites::unused(config, pool).is_some();
+    if is_retired {
+        config.visit_references(|_, _, reference| {
+            is_retired &= reference.target.kind != Kind::Pool || reference.target.name != pool;
+        });
+    }
+    is_retired
 }

@@ -9,7 +9,7 @@ use ballast_api::base::controlled::LABEL;
 use ballast_api::base::crypto::random_id;
 use ballast_model::discovery::{DiscoveryStatus, SiteClaim};
 use ballast_model::resource::Labels;
-use ballast_model::spec::discovery_source::{CONTROLLER, LabelSites, is_edited};
+use ballast_model::spec::discovery_source::{CONTROLLER, DiscoveryType, LabelSites, is_edited};
 use ballast_model::spec::site::{ANY_DOMAIN, covers};
 use ballast_model::{
     AnyDraft, Config, Draft, Edit, FieldErrors, Kind, Message, PoolService, PoolSpec, Precondition,
@@ -93,6 +93,9 @@ pub(crate) fn plan(
     );
     for (claim, source) in claims {
         let Some(settings) = settings_of(source) else { continue };
+        if is_served_by_other_site(config, claim, source, settings) {
+            continue;
+        }
         let is_shared = services.get(&*claim.service).is_none_or(|it| it.settings == settings);
         let owner = owners.get(&claim.domain).filter(|it| **it != &claim.service);
         let why = refusal(config, claim, settings, is_shared)
@@ -172,6 +175,23 @@ fn parts<'a>(config: &'a Config, name: &'a str) -> impl Iterator<Item = Part> {
     domains.chain(
         services.filter(move |it| it.service == name).map(|it| Part::Source(it.source.clone())),
     )
+}
+
+/// Whether the domain's site already sends its clients to the service, as it does in a rollout to that service.
+fn is_served_by_other_site(
+    config: &Config,
+    claim: &SiteClaim,
+    source: &str,
+    settings: &LabelSites,
+) -> bool {
+    let sites = settings.virtual_servers.iter().filter_map(|it| config.site_for(it, &claim.domain));
+    let others =
+        sites.filter(|it| it.name != claim.service && it.spec.domains.contains(&claim.domain));
+    let pools =
+        others.flat_map(|it| it.spec.references()).filter(|it| it.target.kind == Kind::Pool);
+    let mut services =
+        pools.filter_map(|it| config.pools.get(&it.target.name)).flat_map(|it| &it.spec.services);
+    services.any(|it| it.source == source && it.service == claim.service)
 }
 
 /// Why a container cannot have a domain. `is_shared` is false if a source with other settings has its service.
@@ -263,7 +283,23 @@ fn bypass(config: &Config, service: &str, source: &str) -> Option<Message> {
     let pool = config.pools.iter().find(|pool| {
         pool.spec.services.iter().any(is_same)
             && (is_new && is_used(&pool.name) || is_open && is_protected(&pool.name))
-    })?;
+    });
+    let Some(pool) = pool else {
+        // One engine can have several URLs.
+        let may_be_same = |it: &PoolService| {
+            let source = config.discovery_sources.get(&it.source);
+            it.service == service && source.is_some_and(|it| it.spec.kind == DiscoveryType::Docker)
+        };
+        let mut pools =
+            config.pools.iter().filter(|it| is_new && it.spec.services.iter().any(may_be_same));
+        return Some(message!(
+            "discovery.service_name_protected",
+            "a site with protections uses a service of that name through {resource}, which may have the same containers; use \
+             another value for ballast.service",
+            resource =
+                Message::resource(Kind::Pool, &pools.find(|it| is_protected(&it.name))?.name)
+        ));
+    };
     let resource = Message::resource(Kind::Pool, &pool.name);
     Some(match is_new {
         true => message!(

@@ -4,6 +4,7 @@ mod consul;
 mod docker;
 mod endpoint;
 
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
@@ -38,6 +39,8 @@ pub(crate) struct Source {
 /// Where a feed sends its results.
 pub(crate) struct Outlet {
     pub(crate) latest: watch::Sender<Latest>,
+    /// The instances that were being stopped when the source failed. Others may get their addresses before it recovers.
+    pub(crate) stopped: watch::Sender<BTreeSet<String>>,
     pub(crate) wake: Arc<Notify>,
 }
 

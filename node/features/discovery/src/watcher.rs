@@ -54,6 +54,8 @@ struct Entry {
 
 struct Task {
     keys: ClusterKey,
+    /// Whether the stored members are from before the machine's last boot.
+    has_rebooted: bool,
     wake: Arc<Notify>,
     feeds: BTreeMap<FeedKey, Feed>,
     /// By pool and [`PoolService::key`].
@@ -66,10 +68,12 @@ impl Watcher {
     /// Starts with the members that are stored in `state_dir`. No source is queried before [`Watcher::apply`].
     pub fn start(keys: ClusterKey, state_dir: &Path) -> Self {
         let (snapshot, snapshots) = watch::channel(Arc::default());
-        let (sender, members) = watch::channel(stored::load(state_dir));
+        let (stored, has_rebooted) = stored::load(state_dir);
+        let (sender, members) = watch::channel(stored);
         let (reporter, report) = watch::channel(Report::default());
         let (feeds, entries, wake) = Default::default();
-        let task = Task { keys, wake, feeds, entries, members: sender, report: reporter };
+        let task =
+            Task { keys, has_rebooted, wake, feeds, entries, members: sender, report: reporter };
         let keep = stored::keep(state_dir.to_owned(), members.clone());
         let (relayed, inbox) = mpsc::channel(1);
         let task = tokio::spawn(async { tokio::join!(task.run(snapshots, inbox), keep) });
@@ -174,8 +178,12 @@ impl Task {
                     (pool.name.clone(), service.key()),
                     (service.source.clone(), source.query_for(service)),
                 );
-                let stored =
-                    || published.get(&key.0)?.get(&key.1).cloned().map(Members::remembered);
+                // Containers on this machine get other addresses after a reboot.
+                let is_outdated = self.has_rebooted && source.resource.spec.socket_path().is_some();
+                let stored = || {
+                    let members = published.get(&key.0)?.get(&key.1).filter(|_| !is_outdated);
+                    members.cloned().map(Members::remembered)
+                };
                 // An entry whose tags, port or source were edited keeps its members until the source responds.
                 let mut of_pool = entries
                     .range((pool.name.clone(), String::new())..)
@@ -223,6 +231,11 @@ impl Task {
 
     /// Applies the new results. Returns when the next drain ends.
     fn update(&mut self, now: Instant) -> Option<Instant> {
+        let stopped: BTreeMap<_, _> = self
+            .feeds
+            .iter()
+            .map(|(key, feed)| (key.clone(), feed.stopped.borrow().clone()))
+            .collect();
         let results = self.feeds.iter_mut().map(|(key, feed)| (key, feed.take(key)));
         let results: BTreeMap<_, _> = results.collect();
         let healthy = self
@@ -237,10 +250,14 @@ impl Task {
             members.is_udp = entry.is_udp;
             let of_pool = &healthy[healthy.partition_point(|it| it.0 < key.0)..];
             members.has_others = of_pool.iter().take(2).any(|it| it.0 == key.0 && it != key);
-            let Ok(listing) = result else { continue };
-            if std::mem::take(&mut entry.is_new) || *is_changed {
+            let listing = result.as_deref().ok();
+            if let Some(listing) = listing
+                && (std::mem::take(&mut entry.is_new) || *is_changed)
+            {
                 members.update(&entry.service, listing, now);
             }
+            members.remove_stopped(&stopped[&entry.feed], listing);
+            let Some(listing) = listing else { continue };
             let others =
                 results.iter().filter(|(key, _)| key.0 == entry.feed.0 && ***key != entry.feed);
             members.remove_reused(

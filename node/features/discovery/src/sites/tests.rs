@@ -2,6 +2,7 @@ use ballast_model::json::read_draft;
 use serde_json::{Value, json};
 
 use super::*;
+use crate::problems::is_retired;
 
 fn with(config: &Config, kind: Kind, document: Value) -> Config {
     config.edited(&[Edit::put(read_draft(kind, document, "").unwrap(), random_id())], 1, 1).unwrap()
@@ -116,6 +117,32 @@ fn containers_that_their_site_no_longer_uses_are_reported() {
     let config =
         with(&config, Kind::Site, json!({ "name": "blog", "labels": own_labels(), "spec": site }));
     assert_eq!(unused(&config, "blog").unwrap().why.id(), Some("discovery.pool_replaced"));
+    assert!(is_retired(&config, "blog") && !is_retired(&config, "own"));
+    let site = json!({ "domains": ["old.example"], "virtual_servers": ["http"], "pool": "blog" });
+    assert!(!is_retired(
+        &with(&config, Kind::Site, json!({ "name": "old", "spec": site })),
+        "blog"
+    ));
+}
+
+#[test]
+fn a_label_does_not_publish_a_protected_service_of_a_source_with_another_url() {
+    let remote = json!({ "name": "remote", "spec": { "type": "docker", "url": "https://engine.example:2376" } });
+    let pool = json!({ "name": "adm", "spec": { "services": [{ "source": "remote", "service": "admin" }] } });
+    let config = with(&with(&config(), Kind::DiscoverySource, remote), Kind::Pool, pool);
+    for (protections, refusal_count) in
+        [(json!([]), 0), (json!([{ "name": "closed", "deny": true }]), 1)]
+    {
+        let site = json!({ "domains": ["adm.example"], "virtual_servers": ["http"], "pool": "adm", "protections": protections });
+        let config = with(&config, Kind::Site, json!({ "name": "adm", "spec": site }));
+        assert_eq!(apply(&config, &["a admin x.test"], true).1.len(), refusal_count);
+    }
+}
+
+#[test]
+fn a_label_for_a_domain_that_already_reaches_its_containers_is_not_refused() {
+    let (after, refusals) = apply(&config(), &["b payroll pay.example"], true);
+    assert!(refusals.is_empty() && after.sites.get("payroll").is_none());
 }
 
 #[test]

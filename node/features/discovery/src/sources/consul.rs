@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use ballast_model::spec::pool::dns::is_remote;
 use ballast_model::{DiscoverySourceSpec, Message, message};
@@ -17,8 +17,11 @@ use crate::listing::{Condition, Instance, Listing, Location, instance_name};
 
 /// How long Consul may hold a query. A server that hangs is noticed only after that.
 const WAIT: Duration = Duration::from_secs(10);
-/// The same while the last members are kept, because the reuse of their ports does not end the query.
-const WAIT_WHILE_EMPTY: Duration = Duration::from_secs(1);
+/// The same for a minute after an instance has left, and while the last members are kept. The reuse of their ports does not
+/// end the query.
+const SHORT_WAIT: Duration = Duration::from_secs(1);
+/// How long a node is checked for reused ports after an instance has left it, because that member may still have sessions.
+const VACATED_TIME: Duration = Duration::from_secs(600);
 /// Most nodes that are checked for reused ports, and most concurrent lookups of host names.
 const NODE_MAX_COUNT: usize = 32;
 
@@ -78,9 +81,10 @@ struct Client<'a> {
     spec: &'a DiscoverySourceSpec,
     /// The index of the last response, or 0 to get a response at once.
     index: u64,
-    /// The nodes that last had a ready instance.
-    nodes: BTreeSet<String>,
-    is_empty: bool,
+    /// The node and ID of each instance, when there last were ready ones.
+    ready: BTreeSet<(String, String)>,
+    /// When one of those was last missed on each node.
+    vacated: BTreeMap<String, Instant>,
 }
 
 pub(super) async fn watch(
@@ -89,7 +93,8 @@ pub(super) async fn watch(
     query: &Query,
     outlet: &Outlet,
 ) -> Infallible {
-    let mut client = Client { endpoint, spec, index: 0, nodes: BTreeSet::new(), is_empty: false };
+    let mut client =
+        Client { endpoint, spec, index: 0, ready: BTreeSet::new(), vacated: BTreeMap::new() };
     loop {
         let result = match query {
             Some((service, tags)) => client.instances(service, tags).await,
@@ -111,19 +116,13 @@ impl Client<'_> {
     async fn instances(&mut self, service: &str, tags: &[String]) -> Result<Listing, Message> {
         let tags: Vec<_> = tags.iter().map(|it| format!("tag={}&", encoded(it))).collect();
         let target = format!("/v1/health/service/{}?{}", encoded(service), tags.concat());
-        let wait = if self.is_empty { WAIT_WHILE_EMPTY } else { WAIT };
-        let mut entries: Vec<Entry> = self.blocking(&target, wait).await?;
-        let ready = entries.iter().filter(|it| it.condition().0 == Condition::Ready);
-        let nodes: BTreeSet<_> =
-            ready.map(|it| it.node.name.clone()).take(NODE_MAX_COUNT).collect();
-        self.is_empty = nodes.is_empty() && !self.nodes.is_empty();
+        let is_recent = self.vacated.values().any(|it| it.elapsed().as_secs() < 60);
+        let mut entries: Vec<Entry> =
+            self.blocking(&target, if is_recent { SHORT_WAIT } else { WAIT }).await?;
+        self.note_departures(&entries);
         // Consul ignores the case of a service's name.
         entries.iter_mut().for_each(|it| service.clone_into(&mut it.service.name));
-        if self.is_empty {
-            entries.extend(self.neighbors().await);
-        } else {
-            self.nodes = nodes;
-        }
+        entries.extend(self.neighbors().await);
         let allows_loopback = self.spec.allow_loopback;
         let instances = stream::iter(entries).map(|it| it.into_instance(allows_loopback));
         let instances: Vec<_> = instances.buffered(NODE_MAX_COUNT).collect().await;
@@ -133,10 +132,25 @@ impl Client<'_> {
         Ok(Listing { instances, is_local, ..Listing::default() })
     }
 
-    /// Everything that is registered on the nodes of the last members, as entries of no service.
+    fn note_departures(&mut self, entries: &[Entry]) {
+        let ready = entries.iter().filter(|it| it.condition().0 == Condition::Ready);
+        let ready: BTreeSet<_> =
+            ready.map(|it| (it.node.name.clone(), it.service.id.clone())).collect();
+        self.vacated.retain(|_, at| at.elapsed() < VACATED_TIME);
+        for (node, _) in self.ready.difference(&ready) {
+            if self.vacated.len() < NODE_MAX_COUNT || self.vacated.contains_key(node) {
+                self.vacated.insert(node.clone(), Instant::now());
+            }
+        }
+        if !ready.is_empty() {
+            self.ready = ready;
+        }
+    }
+
+    /// Everything that is registered on the nodes that instances have left, as entries of no service.
     async fn neighbors(&self) -> Vec<Entry> {
         let mut entries = Vec::new();
-        for name in &self.nodes {
+        for name in self.vacated.keys() {
             let target = format!("/v1/catalog/node/{}?{}", encoded(name), self.datacenter());
             let found = self.endpoint.get::<Option<NodeServices>>(&target, Duration::ZERO).await;
             let Ok((found, _)) = found else { break };

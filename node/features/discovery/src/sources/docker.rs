@@ -1,6 +1,6 @@
 //! Watches Docker or Podman. Each event leads to a new list of all containers, so a missed event loses nothing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -43,19 +43,24 @@ pub(super) async fn watch(
 ) -> Infallible {
     let events = Events::default();
     let follow = async {
+        let mut has_gap = false;
         loop {
             // Where a proxy refuses the stream, this loop causes a list at every attempt.
-            events.follow(endpoint).await;
+            has_gap = events.follow(endpoint, has_gap).await.is_none();
             sleep(RETRY_PAUSE).await;
         }
     };
     let list = async {
+        let (mut names, mut follows_event) = (BTreeMap::new(), false);
         loop {
-            let result = list(endpoint, source, &events).await;
-            let pause = if result.is_ok() { LIST_INTERVAL } else { RETRY_PAUSE };
+            let result = list(endpoint, source, &events, &mut names).await;
+            let stopped = if result.is_ok() { BTreeSet::new() } else { events.stopping_of(&names) };
+            // Docker sends some events before its list shows the change, so each is followed by a second list.
+            let pause = if result.is_ok() && !follows_event { LIST_INTERVAL } else { RETRY_PAUSE };
+            outlet.stopped.send_replace(stopped);
             outlet.send(result);
             sleep(QUERY_PAUSE).await;
-            let _elapsed = timeout(pause, events.changed.notified()).await;
+            follows_event = timeout(pause, events.changed.notified()).await.is_ok();
         }
     };
     // Neither ends.
@@ -65,10 +70,12 @@ pub(super) async fn watch(
     }
 }
 
+/// If it succeeds, `names` gets the instance name of each container, by its ID.
 async fn list(
     endpoint: &Endpoint,
     source: &Resource<DiscoverySourceSpec>,
     events: &Events,
+    names: &mut BTreeMap<String, String>,
 ) -> Result<Listing, Message> {
     let (all, _) =
         endpoint.get::<Vec<Container>>("/containers/json?all=true", Duration::ZERO).await?;
@@ -82,32 +89,45 @@ async fn list(
     // Each machine can have a container network with the same addresses.
     let is_local = host.is_loopback() || !source.spec.published_ports;
     let mut listing = Listing { is_complete: !all.is_empty(), is_local, ..Listing::default() };
-    for container in all {
+    for container in &all {
         let is_fit = !stopping.contains_key(&container.id)
             && unhealthy.iter().all(|it| it.id != container.id);
-        container.add_to(&mut listing, source, host, is_fit);
+        let location = container.network_owner(&all).location(&source.spec, host);
+        container.add_to(&mut listing, source, location, is_fit);
     }
+    *names = all.iter().map(|it| (it.id.clone(), it.instance_name())).collect();
     Ok(listing)
 }
 
 impl Events {
-    /// Reads the stream of events until it ends.
-    async fn follow(&self, endpoint: &Endpoint) -> Option<()> {
+    /// Reads the stream of events. Returns none if it breaks, and so leaves a gap.
+    async fn follow(&self, endpoint: &Endpoint, has_gap: bool) -> Option<()> {
         let target = format!("/events?filters={}", encoded(r#"{"type":["container","network"]}"#));
         let opened = timeout(LIST_INTERVAL, endpoint.open(&target)).await;
+        // A container that was stopped may have started again unseen, as it does when the engine restarts.
+        if has_gap && matches!(opened, Ok(Ok(_))) {
+            self.stopping.lock().unwrap_or_else(PoisonError::into_inner).clear();
+        }
         self.changed.notify_one();
         let ((mut response, _connection), mut pending) = (opened.ok()?.ok()?, Vec::new());
         while pending.len() < EVENT_MAX_BYTES {
             // A connection that has died without a trace is replaced.
-            let frame =
-                timeout(LIST_INTERVAL * 12, response.body_mut().frame()).await.ok()??.ok()?;
-            pending.extend_from_slice(frame.data_ref()?);
+            let Ok(frame) = timeout(LIST_INTERVAL * 12, response.body_mut().frame()).await else {
+                return Some(());
+            };
+            pending.extend_from_slice(frame?.ok()?.data_ref()?);
             while let Some(end) = pending.iter().position(|it| *it == b'\n') {
                 self.note(&serde_json::from_slice(&pending[..end]).unwrap_or_default());
                 pending.drain(..=end);
             }
         }
         None
+    }
+
+    /// Those of `names` whose containers were asked to stop.
+    fn stopping_of(&self, names: &BTreeMap<String, String>) -> BTreeSet<String> {
+        let stopping = self.stopping.lock().unwrap_or_else(PoisonError::into_inner);
+        stopping.keys().filter_map(|id| names.get(id)).cloned().collect()
     }
 
     fn note(&self, event: &Value) {

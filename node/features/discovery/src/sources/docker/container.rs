@@ -25,6 +25,13 @@ pub(super) struct Container {
     state: String,
     ports: Option<Vec<Port>>,
     network_settings: Option<Networks>,
+    host_config: Option<HostConfig>,
+}
+
+#[derive(Deserialize)]
+struct HostConfig {
+    #[serde(rename = "NetworkMode")]
+    network_mode: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -55,12 +62,12 @@ struct Network {
 }
 
 impl Container {
-    /// `host` is the address of the engine's machine. `is_fit` is false if it is stopping or not healthy.
+    /// `is_fit` is false if it is stopping or not healthy.
     pub(super) fn add_to(
         &self,
         listing: &mut Listing,
         source: &Resource<DiscoverySourceSpec>,
-        host: IpAddr,
+        location: Location,
         is_fit: bool,
     ) {
         let service: String = self.label("ballast.service").chars().take(ENTRY_MAX_CHARS).collect();
@@ -77,14 +84,9 @@ impl Container {
         if !matches!(&*self.state, "running" | "paused" | "stopping") {
             return;
         }
-        // The other names are the aliases of links, such as `/app/db`.
-        let mut names = self.names.iter().flatten().map(|it| it.trim_start_matches('/'));
         let exposed: BTreeSet<_> = self.ports.iter().flatten().map(|it| it.private).collect();
         listing.instances.push(Instance {
-            name: instance_name(
-                names.find(|it| !it.contains('/')).unwrap_or(&self.id),
-                self.id.get(..SHORT_ID_BYTES).unwrap_or(&self.id),
-            ),
+            name: self.instance_name(),
             service,
             tags: self.list("ballast.tags").collect(),
             condition: if is_fit && self.state == "running" {
@@ -93,12 +95,26 @@ impl Container {
                 Condition::NotReady
             },
             weight: 1,
-            location: self.location(&source.spec, host),
+            location,
             port: match self.label("ballast.port") {
                 "" => exposed.first().copied().filter(|_| exposed.len() == 1),
                 label => label.parse().ok(),
             },
         });
+    }
+
+    pub(super) fn instance_name(&self) -> String {
+        // The other names are the aliases of links, such as `/app/db`.
+        let mut names = self.names.iter().flatten().map(|it| it.trim_start_matches('/'));
+        let name = names.find(|it| !it.contains('/')).unwrap_or(&self.id);
+        instance_name(name, self.id.get(..SHORT_ID_BYTES).unwrap_or(&self.id))
+    }
+
+    /// The container whose network it uses, which is another one with `--network container:NAME`.
+    pub(super) fn network_owner<'a>(&'a self, all: &'a [Self]) -> &'a Self {
+        let mode = self.host_config.as_ref().and_then(|it| it.network_mode.as_deref());
+        let id = mode.and_then(|it| it.strip_prefix("container:"));
+        id.and_then(|id| all.iter().find(|it| it.id == id)).unwrap_or(self)
     }
 
     fn label(&self, name: &str) -> &str {
@@ -113,7 +129,8 @@ impl Container {
         entries.map(|it| it.chars().take(ENTRY_MAX_CHARS).collect())
     }
 
-    fn location(&self, source: &DiscoverySourceSpec, host: IpAddr) -> Location {
+    /// `host` is the address of the engine's machine.
+    pub(super) fn location(&self, source: &DiscoverySourceSpec, host: IpAddr) -> Location {
         let networks = || self.network_settings.iter().flat_map(|it| &it.all).flatten();
         if networks().any(|(name, _)| name == "host") {
             return Location::Shared(host);
@@ -177,10 +194,11 @@ mod tests {
         });
         let (container, mut listing) =
             (serde_json::from_value::<Container>(container).unwrap(), Listing::default());
+        let source = config.discovery_sources.get("d").unwrap();
         container.add_to(
             &mut listing,
-            config.discovery_sources.get("d").unwrap(),
-            [10, 0, 0, 9].into(),
+            source,
+            container.location(&source.spec, [10, 0, 0, 9].into()),
             true,
         );
         listing.instances[0]
@@ -212,6 +230,14 @@ mod tests {
         assert_eq!(at(&["0.0.0.0", "::"]), "10.0.0.9:32768");
         assert_eq!(at(&["10.0.1.9"]), "10.0.1.9:32768");
         assert_eq!(at(&["127.0.0.1"]), "discovery.not_published");
+    }
+
+    #[test]
+    fn a_container_can_use_the_network_of_another() {
+        let of = |id, mode| json!({ "Id": id, "State": "running", "HostConfig": { "NetworkMode": mode } });
+        let all: Vec<Container> =
+            serde_json::from_value(json!([of("1", "bridge"), of("2", "container:1")])).unwrap();
+        assert!(all.iter().all(|it| it.network_owner(&all).id == "1"));
     }
 
     /// Another container can have the TCP port with that number.

@@ -216,7 +216,7 @@ fn translated_health(status: &MemberStatus) -> Option<&'static str> {
         }
         Health::Up => Some(tr!("The member is available")),
         Health::Checking => Some(tr!("Waiting for health check results")),
-        Health::Unmonitored => Some(tr!("The pool has no monitor")),
+        Health::Unmonitored => Some(tr!("The nodes run no health checks for this member")),
         Health::Down => None,
     }
 }

@@ -10,6 +10,7 @@ mod authorization;
 mod enrollment;
 mod faults;
 mod lifecycle;
+mod ports;
 mod rotation;
 mod services;
 mod upgrade;

@@ -103,6 +103,7 @@ pub(super) fn dialog(page: Page, action: CaAction) -> AnyView {
         .with_untracked(|it| it.ca_rotation.clone())
         .filter(|_| action == CaAction::Finish);
     let force = rotation.as_ref().is_some_and(|it| it.obstacles().next().is_some());
+    let revokes = rotation.as_ref().is_some_and(|it| !it.stopped_workloads.is_empty());
     let (title, effect, text) = match action {
         CaAction::Rotate => (
             tr!("Rotate the mesh's CA"),
@@ -152,6 +153,7 @@ pub(super) fn dialog(page: Page, action: CaAction) -> AnyView {
             <div class="stack">
                 <p>{effect}</p>
                 {rotation.get_value().map(obstacles)}
+                {revokes.then(|| view! { <p>{tr!("If you finish now, the stopped workloads are revoked.")}</p> })}
                 {(action == CaAction::Rotate).then(own)}
                 {move || problem.get().map(failure)}
                 <div class="dialog-foot">

@@ -85,8 +85,11 @@ pub(super) fn section(page: Page) -> AnyView {
 fn row(page: Page, workload: Memo<WorkloadStatus>) -> AnyView {
     let WorkloadStatus { service, name, .. } = workload.get_untracked();
     let state = move || {
-        let WorkloadStatus { state, drained, standby, .. } = workload.get();
+        let WorkloadStatus { state, drained, standby, has_other_role, .. } = workload.get();
         let (symbol, tone, text) = match state {
+            WorkloadState::Unhealthy if has_other_role => {
+                (Symbol::HighAvailability, Tone::Neutral, tr!("Other role"))
+            }
             WorkloadState::Healthy => (Symbol::Up, Tone::Good, tr!("Healthy")),
             WorkloadState::Unhealthy => (Symbol::Down, Tone::Bad, tr!("Unhealthy")),
             WorkloadState::Offline => (Symbol::Offline, Tone::Neutral, tr!("Offline")),
@@ -101,7 +104,7 @@ fn row(page: Page, workload: Memo<WorkloadStatus>) -> AnyView {
     view! {
         <tr>
             <th scope="row"><span class="quiet">{service} " / "</span><span class="row-name">{name}</span></th>
-            <td><div class="badges">{state}</div><p class="reason">{move || workload.with(reason)}</p></td>
+            <td><div class="badges">{state}</div><p class=move || workload.with(reason_class)>{move || workload.with(reason)}</p></td>
             {cell(workload, "", |it| it.pool.clone())}
             {cell(workload, "nowrap", |it| it.address.map(|it| it.to_string()))}
             {cell(workload, "", |it| it.node.clone())}
@@ -110,6 +113,15 @@ fn row(page: Page, workload: Memo<WorkloadStatus>) -> AnyView {
         </tr>
     }
     .into_any()
+}
+
+/// Old processes and a replica's role are not faults.
+fn reason_class(it: &WorkloadStatus) -> &'static str {
+    let is_fine = it.node.is_some()
+        && (it.health_reason.is_none() || it.has_other_role)
+        && it.error.is_none()
+        && it.upgrade_error.is_none();
+    if is_fine { "reason harmless" } else { "reason" }
 }
 
 fn reason(workload: &WorkloadStatus) -> String {

@@ -63,6 +63,11 @@ diagnoses! {
                 (false, 0) => phrase!("expires within a day"),
                 (false, left_days) => phrase!("has {left_days} days of validity left", left_days),
             };
+        /// A pool requires a PostgreSQL primary, and several of its workloads are primaries that get calls or have connections.
+        SeveralPrimaries(Warning, "mesh_several_primaries") { service: String, workloads: Vec<String> }
+        about Subject::new(Kind::MeshService, service);
+        says "workloads {workloads} of mesh service {service} are primaries that can get writes; stop the old primary's \
+              server, because a drain does not close its connections";
         /// A node cannot accept sidecars.
         NotListening(Warning, "mesh_not_listening") { mesh: String, node: String, error: String }
         about Subject::new(Kind::Mesh, mesh);

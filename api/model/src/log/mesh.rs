@@ -2,7 +2,7 @@
 //!
 //! Invariant: a revoked workload stays revoked until its last certificate has expired.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -73,9 +73,12 @@ pub struct Registration {
     /// Whether it gets calls only while no other workload of its pool can take them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub standby: bool,
-    /// Its further ports that pass their health checks, by the mesh service that each belongs to.
+    /// Its further ports, by the mesh service that each belongs to.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub ports: BTreeMap<String, ServedPort>,
+    /// The pools whose health checks it fails. Its own pool is listed only while it serves a further port.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub failing_pools: BTreeSet<String>,
     /// The mesh's `ca_generation` that its sidecar has caught up with.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_generation: Option<u32>,
@@ -210,6 +213,19 @@ impl Workload {
 }
 
 impl MeshChange {
+    /// Adds a workload that the registry lacks, as revoked.
+    pub fn add_revoked(id: String, service: String, name: String, at_ms: u64) -> Self {
+        let (credential, registration) =
+            (Credential::Token(String::new()), Registration::default());
+        let mut workload =
+            Workload { name, service, credential, registration, drained: false, since_ms: at_ms };
+        workload.revoke(at_ms);
+        Self::Restore(MeshRegistry {
+            workloads: [(id, Arc::new(workload))].into(),
+            ..MeshRegistry::default()
+        })
+    }
+
     /// The service that an operator's change applies to.
     pub fn service(&self) -> Option<&str> {
         match self {

@@ -130,7 +130,7 @@ pub struct WorkloadStatus {
     pub service: String,
     /// Its name, which is also its name as a pool member.
     pub name: String,
-    /// The pool that it joins. Absent if it only makes calls.
+    /// The pool that it joins. Absent if it only makes calls, or serves only its further ports.
     pub pool: Option<String>,
     /// The address of its mTLS port.
     #[cfg_attr(feature = "openapi", schema(value_type = Option<String>))]
@@ -143,6 +143,9 @@ pub struct WorkloadStatus {
     pub drained: bool,
     /// Whether it gets calls only while no other workload of its pool can take them.
     pub standby: bool,
+    /// Whether its only fault is that it has another replication role than one of its pools requires, while another
+    /// workload has that role. It gets no calls from that pool, which is not a problem.
+    pub has_other_role: bool,
     /// The services that it serves on further ports. A port that fails its health checks is not listed.
     pub ports: Vec<String>,
     /// The node that its sidecar is connected to. Absent if it is not connected.

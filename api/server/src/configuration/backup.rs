@@ -420,8 +420,9 @@ fn restore_mesh(present: &MeshRegistry, saved: MeshRegistry) -> (Vec<MeshChange>
     }
     let note = message!(
         "restore.mesh_workloads",
-        "{workload_count} mesh workloads and {token_count} enrollment tokens are restored; revoke again those that were \
-         revoked after the backup, and give new tokens to those that enrolled after it",
+        "{workload_count} mesh workloads and {token_count} enrollment tokens are restored; repeat the revocations and \
+         drains that were made after the backup, and give new tokens to workloads that enrolled after it; if the mesh's CA was rotated after \
+         the backup, every sidecar needs a new token",
         workload_count = saved.workloads.len(),
         token_count = saved.tokens.len()
     );

@@ -328,20 +328,22 @@ fn compile(
         let kept = kept.remove(&(&**name, spec.socket_address()));
         let is_new = kept.is_none();
         let unmonitored = !resource.spec.is_monitored(spec);
+        let first_report =
+            || first_report(&resource.spec, unmonitored, with.is_meshed, with.now_ms);
         let state = match kept {
             Some(state) => Arc::clone(state),
             None => Arc::new(MemberState::new(
                 with.worker_count,
                 MemberIdentity::new(&identity, name),
                 Arc::clone(&queue),
-                first_report(&resource.spec, unmonitored, with.now_ms),
+                first_report(),
             )),
         };
         if is_new && !is_any_serving {
             state.health.presume_up();
         }
         if unmonitored && state.health.current() != Health::Unmonitored {
-            state.set_health(first_report(&resource.spec, unmonitored, with.now_ms));
+            state.set_health(first_report());
         }
         if resource.spec.outlier_ejection.is_none() {
             state.clear_ejection();
@@ -373,7 +375,7 @@ fn compile(
         let is_cut_off = with.is_meshed && spec.admin_state == AdminState::ForcedOffline;
         state.set_reset_policy(&resource.spec, is_cut_off);
         if !is_new && !unmonitored && order.restores_traffic(with.now_ms) {
-            state.recheck(first_report(&resource.spec, unmonitored, with.now_ms), with.now_ms);
+            state.recheck(first_report(), with.now_ms);
         }
         if is_new || spec.admin_state == AdminState::Enabled {
             order.carry_out(with.now_ms);
@@ -436,11 +438,11 @@ fn compile_member(
 }
 
 /// What is known of a member before the first probe.
-fn first_report(pool: &PoolSpec, unmonitored: bool, now_ms: u64) -> HealthReport {
-    let (health, reason) = if unmonitored {
-        (Health::Unmonitored, unmonitored_reason(pool))
-    } else {
-        (Health::Checking, WAITING)
+fn first_report(pool: &PoolSpec, unmonitored: bool, is_meshed: bool, now_ms: u64) -> HealthReport {
+    let (health, reason) = match (unmonitored, is_meshed) {
+        (true, true) => (Health::Unmonitored, "its sidecar runs the health checks"),
+        (true, false) => (Health::Unmonitored, unmonitored_reason(pool)),
+        (false, _) => (Health::Checking, WAITING),
     };
     let reason = reason.to_owned();
     HealthReport { health, reason, failure: None, since_ms: now_ms, last_probe_us: None }

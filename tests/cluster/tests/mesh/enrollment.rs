@@ -4,6 +4,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use ballast_model::mesh::WorkloadState;
+use ballast_test_support::wait::wait_for_some;
 use ballast_test_support::{Cluster, Lab, Sidecar, process, sidecar};
 use serde_json::json;
 
@@ -94,6 +95,7 @@ async fn workloads_and_revocations_survive_a_restore_into_a_new_cluster() -> Res
     shop.cluster.ctl().run(["backup", "create", &older, "--passphrase-file", &passphrase]).await?;
     shop.cluster.client().revoke_workload("web", "web-2").await?;
     shop.cluster.ctl().run(["backup", "create", &file, "--passphrase-file", &passphrase]).await?;
+    let mut late = Sidecar::start(&shop.cluster, &shop.lab.host("web-3", 28)?, "web", None).await?;
     shop.cluster.sigkill_all()?;
 
     let lab = Lab::loopback()?;
@@ -113,5 +115,20 @@ async fn workloads_and_revocations_survive_a_restore_into_a_new_cluster() -> Res
     shop.web[0].wait_for_state(&shop.cluster, WorkloadState::Healthy).await?;
     shop.web[1].wait_for_state(&shop.cluster, WorkloadState::Revoked).await?;
     ensure!(status_of(&shop.url("/"), &[]).await? == "200");
-    shop.wait_for_problem("mesh_sidecars_disconnected").await
+    shop.wait_for_problem("mesh_sidecars_disconnected").await?;
+
+    // A workload that enrolled after the backup still has a valid certificate.
+    late.process()?.kill()?;
+    late.set_server(server);
+    late.resume()?;
+    let unknown = wait_for_some("the unknown workload to be listed", LIMIT, async || {
+        let workloads = shop.cluster.client().mesh_status().await.ok()?.workloads;
+        workloads.into_iter().find(|it| it.name.starts_with("unknown-"))
+    })
+    .await?;
+    let problems = shop.cluster.status().await?.problems;
+    ensure!(problems.iter().any(|it| it.contains(&unknown.name)), "{problems:?}");
+    shop.cluster.client().revoke_workload("web", &unknown.name).await?;
+    ensure!(!late.process()?.wait(LIMIT).await?.success() && late.log().contains("revoked"));
+    Ok(())
 }

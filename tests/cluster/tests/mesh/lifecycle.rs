@@ -5,7 +5,7 @@ use std::process::Command;
 use anyhow::{Result, ensure};
 use ballast_model::PlanOptions;
 use ballast_model::mesh::WorkloadState;
-use ballast_test_support::{Cluster, Lab, Load, LoadOptions, process, programs, wait_for};
+use ballast_test_support::{Cluster, Lab, Load, LoadOptions, Node, process, programs, wait_for};
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -99,6 +99,20 @@ async fn losing_the_whole_control_plane_loses_no_request() -> Result<()> {
     }
     ensure!(status_of(&shop.url("/"), &[]).await? == "200");
     ensure_no_loss(load).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_sidecar_stays_with_the_last_node_although_it_has_no_quorum() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let mut shop = Shop::start(Cluster::three_nodes(&lab).await?, lab, 3_600).await?;
+    shop.cluster.nodes[1..].iter_mut().try_for_each(Node::sigkill)?;
+    let count = |text| shop.web[0].log().matches(text).count();
+    wait_for("the sidecar to look for a better node", LIMIT, async || {
+        count("staying with this node") > 0
+    })
+    .await?;
+    ensure!(count("the node has no quorum, or") == 0, "{}", shop.web[0].log());
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

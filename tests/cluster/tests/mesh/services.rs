@@ -1,6 +1,10 @@
 //! Further ports, standby workloads, and sites as callers.
 
+use std::sync::OnceLock;
+
 use anyhow::{Result, ensure};
+use ballast_client::WriteOptions;
+use ballast_model::MeshServiceSpec;
 use ballast_model::mesh::{MeshTokenRequest, WorkloadState};
 use ballast_model::status::ClusterStatus;
 use ballast_test_support::{Load, LoadOptions, Origin, Sidecar, wait_for};
@@ -189,6 +193,8 @@ async fn a_workload_with_another_role_is_a_problem_only_if_none_has_the_right_on
     let is_quiet =
         |it: &ClusterStatus| it.diagnostics.iter().all(|it| it.code != "mesh_workload_unhealthy");
     shop.cluster.wait_for_status("no problem", LIMIT, is_quiet).await?;
+    let listed = shop.cluster.ctl().run(["mesh", "workloads"]).await?;
+    ensure!(listed.contains("other role") && !listed.contains("unhealthy"), "{listed}");
     shop.cluster.client().drain_workload("orders", "orders-1", true).await?;
     shop.wait_for_problem("mesh_workload_unhealthy").await
 }
@@ -223,6 +229,14 @@ async fn a_write_of_one_service_warns_of_a_caller_that_does_not_exist() -> Resul
     let words = "mesh allow orders --from site/shpo --output json".split(' ');
     let printed = shop.cluster.ctl().run(words).await?;
     ensure!(printed.contains("site shpo does not exist"), "{printed}");
+
+    // A typed resource has no field for warnings, so the client passes them to a handler.
+    static WARNING: OnceLock<String> = OnceLock::new();
+    let (client, patch) =
+        (shop.cluster.client(), json!({ "spec": { "allow": [{ "from": ["site/sohp"] }] } }));
+    client.on_warning(|it| _ = WARNING.set(it.to_owned()));
+    client.patch::<MeshServiceSpec>("orders", &patch, &WriteOptions::new()).await?;
+    ensure!(WARNING.get().is_some_and(|it| it.contains("site sohp does not exist")), "{WARNING:?}");
     Ok(())
 }
 

@@ -207,6 +207,16 @@ async fn the_last_workload_accepts_connections_while_it_drains_even_beside_a_sta
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stop_signal_during_an_upgrade_stops_the_new_process() -> Result<()> {
+    let mut db = Database::start().await?;
+    // Both signals are pending when it continues.
+    for signal in [Signal::STOP, Signal::USR2, Signal::TERM, Signal::CONT] {
+        db.sidecar.signal(signal)?;
+    }
+    db.sidecar.wait_for_state(&db.cluster, WorkloadState::Offline).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn upgrading_http_sidecars_loses_no_request_and_keeps_a_drain() -> Result<()> {
     let mut shop = Shop::on_one_node().await?;
     let mut load = post(&shop, shop.url("/echo")).await?;
@@ -256,6 +266,8 @@ async fn an_old_process_closes_its_idle_connections_to_the_application() -> Resu
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_primaries_in_one_pool_are_reported() -> Result<()> {
     let db = Database::start().await?;
+    let pooled = Session::open(db.address).await?;
+    db.wait_for_in_flight(1).await?;
     let monitor = serde_json::json!({ "type": "postgresql", "postgresql": { "user": "bench", "role": "primary" } });
     let file = serde_json::json!({
         "monitors": [{ "name": "primary", "spec": monitor }],
@@ -270,5 +282,7 @@ async fn two_primaries_in_one_pool_are_reported() -> Result<()> {
         |it: &ClusterStatus| it.problems.iter().any(|it| it.contains("are primaries"));
     db.cluster.wait_for_status("the second primary", LIMIT, is_reported).await?;
     db.cluster.client().drain_workload("db", "db-1", false).await?;
+    ensure!(is_reported(&db.cluster.status().await?), "the drained primary still has a connection");
+    drop(pooled);
     db.cluster.wait_for_status("one primary", LIMIT, |it| !is_reported(it)).await.map(drop)
 }

@@ -107,9 +107,10 @@ pub(super) fn workloads(workloads: &[WorkloadStatus]) -> Table {
     ]);
     for workload in workloads {
         let or_dash = |text: Option<String>| Field::from(text.unwrap_or("-".to_owned()));
+        let is_replica = workload.has_other_role && workload.state == WorkloadState::Unhealthy;
         let state = &format!(
             "{}{}",
-            workload.state.as_str(),
+            if is_replica { "other role" } else { workload.state.as_str() },
             if workload.standby { ", standby" } else { "" }
         )[..];
         table.row(vec![
@@ -119,6 +120,7 @@ pub(super) fn workloads(workloads: &[WorkloadStatus]) -> Table {
             or_dash(workload.address.map(|it| it.to_string())),
             match workload.state {
                 _ if workload.drained => Field::toned(format!("{state}, drained"), Tone::Between),
+                _ if is_replica => state.into(),
                 WorkloadState::Healthy => Field::toned(state, Tone::Good),
                 WorkloadState::Offline => state.into(),
                 WorkloadState::Unhealthy | WorkloadState::Revoked => Field::toned(state, Tone::Bad),

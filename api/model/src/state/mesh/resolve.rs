@@ -82,8 +82,17 @@ pub struct Membership<'a> {
 }
 
 impl Workload {
-    /// The pools that it has registered for: that of its service, and one for each further port.
+    /// The pools whose calls it takes while it is healthy.
     pub fn memberships<'a>(&'a self, config: &'a Config) -> impl Iterator<Item = Membership<'a>> {
+        self.registered_pools(config)
+            .filter(|it| !self.registration.failing_pools.contains(it.pool))
+    }
+
+    /// The pools that it has registered for: that of its service, and one for each further port.
+    pub fn registered_pools<'a>(
+        &'a self,
+        config: &'a Config,
+    ) -> impl Iterator<Item = Membership<'a>> {
         let (service, address) = (&self.service, self.registration.address);
         let own =
             self.registration.pool.iter().map(move |pool| Membership { service, pool, address });
@@ -101,7 +110,7 @@ impl State {
     pub fn config_with_workloads(&self) -> Config {
         let mut by_pool = BTreeMap::<_, Vec<_>>::new();
         for workload in self.mesh.workloads.values() {
-            for Membership { service, pool, address } in workload.memberships(&self.config) {
+            for Membership { service, pool, address } in workload.registered_pools(&self.config) {
                 by_pool
                     .entry((service, pool))
                     .or_default()
@@ -112,7 +121,7 @@ impl State {
         for service in self.config.mesh_services.iter() {
             for pool in service.spec.pools.iter().filter_map(|name| self.config.pools.get(name)) {
                 let workloads = by_pool.remove(&(&service.name, &pool.name)).unwrap_or_default();
-                let members = members(workloads, pool.spec.on_member_down);
+                let members = members(workloads, pool);
                 let has_standby = members.iter().any(|it| it.priority > 0);
                 let spec = PoolSpec {
                     members,
@@ -183,11 +192,20 @@ fn application_pools(
 
 /// A workload that is cut off stays as a member that is forced offline, which closes the connections to it. With `reset`,
 /// so does one that fails its health checks.
-fn members(mut workloads: Vec<(&Workload, SocketAddr)>, on_down: OnMemberDown) -> Vec<MemberSpec> {
-    let is_closed = |it: &Workload| {
-        it.is_cut_off() || on_down == OnMemberDown::Reset && it.state() == WorkloadState::Unhealthy
+fn members(
+    mut workloads: Vec<(&Workload, SocketAddr)>,
+    pool: &Resource<PoolSpec>,
+) -> Vec<MemberSpec> {
+    let state = |it: &Workload| match it.state() {
+        WorkloadState::Healthy if it.registration.failing_pools.contains(&pool.name) => {
+            WorkloadState::Unhealthy
+        }
+        state => state,
     };
-    workloads.retain(|(it, _)| it.state() == WorkloadState::Healthy || is_closed(it));
+    let resets = pool.spec.on_member_down == OnMemberDown::Reset;
+    let is_closed =
+        |it: &Workload| it.is_cut_off() || resets && state(it) == WorkloadState::Unhealthy;
+    workloads.retain(|(it, _)| state(it) == WorkloadState::Healthy || is_closed(it));
     // An address belongs to the workload that became healthy there last.
     workloads.sort_by_key(|(it, _)| (is_closed(it), u64::MAX - it.since_ms));
     let mut addresses = BTreeSet::new();

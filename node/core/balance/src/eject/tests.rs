@@ -51,7 +51,7 @@ fn failures_in_a_row_eject_at_the_limit_and_not_before() {
     assert_eq!(reason, "ejected until 12:00:03 UTC: 5 consecutive failures");
     let status = pool.members()[0].status("pool", now_ms + 1);
     assert_eq!(status.health, Health::Down);
-    assert_eq!(status.reason, format!("{reason}; monitors: the pool has no monitor"));
+    assert_eq!(status.reason, reason);
     assert_eq!((status.since_ms, status.last_probe_us), (now_ms, None));
     let state = &pool.members()[0].state;
     assert!(
@@ -298,10 +298,7 @@ fn member_that_comes_back_gets_one_request_until_one_has_gone_well() {
     assert!(held.iter().all(|(_, in_flight)| in_flight.is_some()));
     assert_eq!(held.iter().filter(|(index, _)| *index == 0).count(), 1, "one at a time");
     let reason = pool.members()[0].status("pool", back_ms).reason;
-    assert!(
-        reason.starts_with("re-admitted on probation after an ejection; monitors: "),
-        "{reason}"
-    );
+    assert_eq!(reason, "re-admitted on probation after an ejection");
 
     // It ended without telling anything: the client left, say.
     held.retain(|(index, _)| *index != 0);

@@ -100,12 +100,16 @@ impl MemberEjection {
 
     /// What the monitors found, or that the member is ejected or on trial.
     pub(super) fn amend(&self, mut report: HealthReport, now_ms: u64) -> HealthReport {
+        let with_monitors = |text: &str| match report.health {
+            Health::Unmonitored => text.to_owned(),
+            _ => format!("{text}; monitors: {}", report.reason),
+        };
         if self.is_active(now_ms) {
             let last = self.lock();
             let text = last.why.as_ref().map_or("", |why| &why.message);
             return HealthReport {
                 health: Health::Down,
-                reason: format!("{text}; monitors: {}", report.reason),
+                reason: with_monitors(text),
                 failure: last.why.clone(),
                 since_ms: last.since_ms,
                 // No probe says so, and other nodes must not take it for the verdict of one.
@@ -114,8 +118,7 @@ impl MemberEjection {
         }
         let is_up = matches!(report.health, Health::Up | Health::Unmonitored);
         if self.trial.is_required() && is_up {
-            report.reason =
-                format!("re-admitted on probation after an ejection; monitors: {}", report.reason);
+            report.reason = with_monitors("re-admitted on probation after an ejection");
         }
         report
     }

@@ -111,14 +111,23 @@ fn service<'a>(call: &Call, snapshot: &'a Snapshot) -> Answer<&'a Resource<MeshS
 
 /// The workload in the path.
 fn workload<'a>(call: &Call, snapshot: &'a Snapshot) -> Answer<&'a Workload> {
-    let (service, name) = (&service(call, snapshot)?.name, call.path_part("workload"));
+    let (service, name) = (service(call, snapshot)?, call.path_part("workload"));
+    let (owner, service) = (&service.spec.port_of, &service.name);
     snapshot.state.mesh.find(service, name).map(|(_, it)| it.as_ref()).ok_or_else(|| {
-        let detail = message!(
-            "mesh.no_such_workload",
-            "mesh service {service} has no workload named {name}",
-            service,
-            name
-        );
+        let detail = match owner {
+            Some(owner) => message!(
+                "mesh.workload_of_port",
+                "{service} is a port of mesh service {owner}, so its workloads belong to {owner}",
+                service,
+                owner
+            ),
+            None => message!(
+                "mesh.no_such_workload",
+                "mesh service {service} has no workload named {name}",
+                service,
+                name
+            ),
+        };
         Failure::new(404, "not_found", "Not found", detail)
     })
 }

@@ -18,6 +18,7 @@ pub(crate) mod registrar;
 pub(crate) mod rotation;
 mod session;
 mod standbys;
+mod unknown;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -68,6 +69,7 @@ struct Observed {
     traffic: TrafficWindow,
     /// When a sidecar last reported a connection from each workload that is registered as offline.
     offline_callers: BTreeMap<String, Instant>,
+    unknown: unknown::Unknown,
 }
 
 struct Connected {
@@ -133,6 +135,7 @@ impl Mesh {
         let sidecars = observed.sidecars.iter();
         NodeReport {
             offline_callers: observed.offline_callers.keys().cloned().collect(),
+            unknown: observed.unknown.list(),
             listening: observed.listening.clone(),
             error: observed.error.clone(),
             ca_generation: self.ingress.ca_generation(),

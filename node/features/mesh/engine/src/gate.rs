@@ -134,13 +134,16 @@ impl Gate {
     pub fn take_report(&self) -> TrafficReport {
         let mut known = self.known();
         let workloads = known.callers.keys().filter(|(_, service)| !is_ingress(service));
-        let callers = workloads.take(CALLER_MAX_COUNT).map(|(id, _)| id.to_string()).collect();
+        let calling = workloads
+            .take(CALLER_MAX_COUNT)
+            .map(|(id, service)| (id.to_string(), service.clone()))
+            .collect();
         known.callers.retain(|_, caller| caller.strong_count() > 0);
         let inbound = known.counts.iter().map(|(caller, counts)| (caller.clone(), counts.take()));
         let inbound = inbound.filter(|(_, counts)| counts.calls > 0 || counts.denied > 0).collect();
         TrafficReport {
             inbound,
-            callers,
+            calling,
             denials: std::mem::take(&mut known.denials),
             ..TrafficReport::default()
         }

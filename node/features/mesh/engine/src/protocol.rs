@@ -10,8 +10,8 @@
 //! Invariant: a message that cannot be decoded does not affect the next, so a sidecar that is too old for its
 //! configuration still receives revocations and certificates.
 
-use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use ballast_model::mesh::{ServedPort, SidecarConfig, WorkloadState};
@@ -74,10 +74,12 @@ pub struct SidecarStatus {
     pub address: Option<SocketAddr>,
     /// Whether it was started with `--standby`.
     pub standby: bool,
-    /// Whether its application works, and fails its checks only because it has another role, such as a replica.
-    pub has_other_role: bool,
-    /// Its further ports that pass their health checks, by service.
+    /// The result of a check that its application fails only because it has another role, such as that of a replica.
+    pub role_reason: Option<String>,
+    /// Its further ports that have been checked, by service.
     pub ports: BTreeMap<String, ServedPort>,
+    /// See `Registration::failing_pools`.
+    pub failing_pools: BTreeSet<String>,
     /// The generation of the mesh's CAs that it has caught up with.
     pub ca_generation: Option<u32>,
     /// Its `--ca-fingerprint`.
@@ -125,9 +127,9 @@ pub enum FromNode {
         has_quorum: bool,
         /// The Raft index of its configuration.
         index: u64,
-        /// Whether no other workload of the sidecar's pool takes calls.
+        /// The sidecar's pools in which no other workload takes calls.
         #[serde(default)]
-        is_last: bool,
+        last_in: BTreeSet<String>,
     },
 }
 
@@ -160,6 +162,26 @@ pub struct NodeReport {
     pub ca_generation: Option<u32>,
     /// The IDs of the workloads that are registered as offline, but have just called one of those sidecars.
     pub offline_callers: Vec<String>,
+    /// The workloads that use a valid certificate, but are not in the registry.
+    pub unknown: Vec<UnknownWorkload>,
     /// The sidecars' traffic.
     pub edges: Vec<EdgeReport>,
+}
+
+/// A workload that is not in the registry, for example because it enrolled after a backup that was then restored.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct UnknownWorkload {
+    /// The ID in its certificate.
+    pub id: String,
+    /// Its service.
+    pub service: String,
+    /// Where it has connected to the node from. None if only its calls were seen.
+    pub source: Option<IpAddr>,
+}
+
+impl UnknownWorkload {
+    /// The name that it is listed and revoked by.
+    pub fn name(&self) -> String {
+        format!("unknown-{}", self.id.get(..12).unwrap_or(&self.id))
+    }
 }

@@ -185,9 +185,9 @@ pub struct TrafficReport {
     pub denials: BTreeMap<String, Vec<Denial>>,
     /// Its own calls that got no response from any workload, by called service.
     pub failed: BTreeMap<String, u64>,
-    /// The IDs of the workloads that have had a connection to it.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub callers: Vec<String>,
+    /// The workloads that have had a connection to it: the service of each, by its ID.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub calling: BTreeMap<String, String>,
     /// The calls in flight to its application.
     pub in_flight_count: u64,
     /// The inbound calls of further ports, by service.

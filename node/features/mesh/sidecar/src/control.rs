@@ -16,6 +16,7 @@ use ballast_mesh::{Credentials, KeyRequest, server_name};
 use ballast_model::mesh::WorkloadState;
 use rand::seq::SliceRandom;
 use tokio::net::{TcpStream, lookup_host};
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
@@ -26,9 +27,11 @@ use super::{Sidecar, enrollment};
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// The pause after all nodes have been tried, in ms. It is random, so that sidecars do not return all at once.
 const PAUSE_MS: std::ops::Range<u64> = 250..1_500;
-/// How long a sidecar stays with a node that has no quorum or is behind, before it tries another. The time
+/// How long a sidecar stays with a node that has no quorum or is behind, before it looks for another. The time
 /// doubles up to four times while no node is better, because the status lacks a sidecar that is between nodes.
 const STALE_LIMIT: Duration = Duration::from_secs(3);
+/// How long the session with a node that has no quorum waits to learn whether another node accepts connections.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Shortest time between two renewals, in case this machine's clock is far ahead.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
 /// How often failures to connect are logged while they continue.
@@ -57,7 +60,7 @@ pub(super) async fn run(sidecar: &Sidecar) -> anyhow::Error {
         let (servers, mut errors) = resolve(&sidecar.arguments.servers).await;
         for server in &servers {
             let was_enrolling = must_enroll;
-            let Err(error) = attend(sidecar, *server, servers.len() > 1, &mut must_enroll).await;
+            let Err(error) = attend(sidecar, *server, &servers, &mut must_enroll).await;
             match error.downcast_ref::<Refused>().map(|it| it.0) {
                 Some(Refusal::Revoked) => {
                     sidecar.state_dir.clear();
@@ -145,10 +148,22 @@ async fn resolve(names: &[String]) -> (Vec<SocketAddr>, Vec<String>) {
     (servers, errors)
 }
 
+/// Whether any of these servers accepts a connection.
+async fn accepts_any(servers: &[SocketAddr]) -> bool {
+    let mut probes: JoinSet<_> =
+        servers.iter().map(|it| timeout(PROBE_TIMEOUT, TcpStream::connect(*it))).collect();
+    while let Some(probe) = probes.join_next().await {
+        if matches!(probe, Ok(Ok(Ok(_)))) {
+            return true;
+        }
+    }
+    false
+}
+
 async fn attend(
     sidecar: &Sidecar,
     server: SocketAddr,
-    has_alternative: bool,
+    servers: &[SocketAddr],
     must_enroll: &mut bool,
 ) -> Result<std::convert::Infallible> {
     let is_beyond_renewal = sidecar.credentials.identity().is_some_and(|it| {
@@ -166,7 +181,7 @@ async fn attend(
         sidecar,
         channel,
         local,
-        has_alternative,
+        alternatives: servers.iter().copied().filter(|it| *it != server).collect(),
         pending,
         is_behind: false,
         in_sync_at: now,
@@ -180,7 +195,8 @@ struct Session<'a> {
     sidecar: &'a Sidecar,
     channel: NodeChannel,
     local: IpAddr,
-    has_alternative: bool,
+    /// The other nodes.
+    alternatives: Vec<SocketAddr>,
     /// What has been received. It takes effect with the next heartbeat, all at once.
     pending: Received,
     /// Whether the node's configuration is older than the sidecar's.
@@ -234,6 +250,11 @@ impl Session<'_> {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             ..self.sidecar.status.borrow().clone()
         };
+        if self.sidecar.is_stopping.get() && status.state == Some(WorkloadState::Healthy) {
+            let last_in = self.sidecar.last_in.borrow();
+            status.pool = status.pool.filter(|it| last_in.contains(it));
+            status.ports.retain(|_, it| last_in.contains(&it.pool));
+        }
         // The pool's monitors may have changed while the sidecar was stopped.
         if self.sidecar.stored.borrow().is_some() {
             status.state = status.state.filter(|it| *it == WorkloadState::Offline);
@@ -262,24 +283,39 @@ impl Session<'_> {
                 (self.pending.config, self.pending.error) = (Some(config.into()), None);
             }
             FromNode::Registered(state) => _ = self.sidecar.registered.send_replace(Some(state)),
-            FromNode::Heartbeat { has_quorum, index, is_last } => {
-                self.sidecar.is_last.set(is_last);
+            FromNode::Heartbeat { has_quorum, index, last_in } => {
+                self.sidecar.last_in.replace(last_in);
                 self.renew_if_due().await?;
                 if !self.is_behind {
                     self.publish(index).await;
-                    if has_quorum || !self.has_alternative {
+                    if has_quorum {
                         self.in_sync_at = Instant::now();
                         self.sidecar.stale_count.set(0);
                     }
                 }
-                let stale_count = self.sidecar.stale_count.get();
-                if self.in_sync_at.elapsed() >= STALE_LIMIT * 2_u32.pow(stale_count) {
-                    self.sidecar.stale_count.set((stale_count + 1).min(4));
-                    bail!("the node has no quorum, or its configuration is out of date");
-                }
+                self.leave_if_stale().await?;
             }
         }
         Ok(())
+    }
+
+    /// Fails if this node has been out of sync for too long. Without a quorum, it is still better than no node at all.
+    async fn leave_if_stale(&mut self) -> Result<()> {
+        let stale_count = self.sidecar.stale_count.get();
+        if self.in_sync_at.elapsed() < STALE_LIMIT * 2_u32.pow(stale_count) {
+            return Ok(());
+        }
+        self.sidecar.stale_count.set((stale_count + 1).min(4));
+        if !self.is_behind && !accepts_any(&self.alternatives).await {
+            if stale_count == 0 {
+                tracing::warn!(
+                    "staying with this node although it has no quorum, because no other node responds"
+                );
+            }
+            self.in_sync_at = Instant::now();
+            return Ok(());
+        }
+        bail!("the node has no quorum, or its configuration is out of date")
     }
 
     async fn publish(&mut self, index: u64) {

@@ -24,6 +24,7 @@ mod state_dir;
 mod upgrade;
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::net::TcpListener;
 use std::sync::{Arc, Mutex};
@@ -59,9 +60,11 @@ struct Sidecar {
     /// All reports, for the metrics.
     traffic: Mutex<TrafficWindow>,
     phase: watch::Sender<Phase>,
-    /// Whether the cluster last said that no other workload of the pool takes calls.
-    is_last: Cell<bool>,
-    /// How many nodes in a row it has left because they had no quorum or were behind.
+    /// The pools in which no other workload takes calls, as the cluster last said.
+    last_in: RefCell<BTreeSet<String>>,
+    /// Whether it has been asked to stop. It then stays only in the pools of `last_in`.
+    is_stopping: Cell<bool>,
+    /// How many times in a row it has looked for another node, because its node had no quorum or was behind.
     stale_count: Cell<u32>,
     old_processes: Vec<OldProcess>,
     /// Why the last upgrade has failed.
@@ -69,6 +72,10 @@ struct Sidecar {
 }
 
 impl Sidecar {
+    fn is_last(&self) -> bool {
+        !self.last_in.borrow().is_empty()
+    }
+
     fn has_valid_certificate(&self) -> bool {
         let now_s = ballast_clock::since_epoch().as_secs();
         self.credentials.identity().is_some_and(|it| it.not_after_s > now_s)
@@ -117,7 +124,8 @@ pub(crate) async fn run(arguments: Arguments) -> Result<()> {
         report: watch::Sender::default(),
         traffic: Mutex::default(),
         phase: watch::Sender::new(Phase::Serving),
-        is_last: Cell::new(false),
+        last_in: RefCell::default(),
+        is_stopping: Cell::new(false),
         stale_count: Cell::new(0),
         old_processes: Vec::new(),
         upgrade_error: RefCell::default(),
@@ -198,7 +206,8 @@ fn log_change(before: &SidecarStatus, status: &SidecarStatus) {
     match status.state.filter(|_| before.state != status.state) {
         Some(WorkloadState::Healthy) => tracing::info!(pool = status.pool, "workload is healthy"),
         Some(WorkloadState::Unhealthy) => {
-            tracing::warn!(reason = status.health_reason, "workload is unhealthy");
+            let reason = status.health_reason.as_ref().or(status.role_reason.as_ref());
+            tracing::warn!(reason, "workload is unhealthy");
         }
         _ => {}
     }

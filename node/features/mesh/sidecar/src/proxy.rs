@@ -215,6 +215,7 @@ impl Proxy {
         };
         let mut status =
             SidecarStatus { state: Some(WorkloadState::Healthy), ..SidecarStatus::default() };
+        let mut works = false;
         for port in inbound::all(&sidecar.arguments) {
             let resolved = port.resolve(config);
             let (state, reason) = match &resolved {
@@ -226,22 +227,32 @@ impl Proxy {
             // Over HTTP, callers learn from the response that they can try elsewhere.
             let is_tcp = service.is_some_and(|it| it.protocol == MeshProtocol::Tcp);
             self.gate(port).set_closed(is_tcp && !is_healthy || phase >= Phase::Refusing);
+            let has_other_role = self.has_other_role(port);
+            let slot =
+                if has_other_role { &mut status.role_reason } else { &mut status.health_reason };
             if port.name.is_empty() {
-                (status.state, status.health_reason) = (state, reason);
+                (*slot, status.state) = (reason, state);
                 status.pool = pool.map(|it| it.name.clone());
-                status.has_other_role = self.has_other_role(port);
+                works = is_healthy || has_other_role;
                 continue;
             }
-            status.ports.extend(
-                pool.filter(|_| is_healthy).map(|it| (port.name.to_owned(), port.served(it))),
-            );
-            // Until the port has been checked, what was registered before a restart stays.
-            status.state =
-                status.state.filter(|it| state.is_some() || *it != WorkloadState::Healthy);
             let reason = reason
                 .filter(|_| !is_healthy)
                 .map(|it| if pool.is_some() { format!("port {}: {it}", port.name) } else { it });
-            status.health_reason = status.health_reason.or(reason);
+            *slot = slot.take().or(reason);
+            if let Some(pool) = pool.filter(|_| state.is_some()) {
+                status.ports.insert(port.name.to_owned(), port.served(pool));
+                status.failing_pools.extend((!is_healthy).then(|| pool.name.clone()));
+            }
+            // Until the port has been checked, what was registered before a restart stays.
+            status.state =
+                status.state.filter(|it| state.is_some() || *it != WorkloadState::Healthy);
+        }
+        // A replica keeps serving its further ports, such as one for reads.
+        let serves_port = status.ports.len() > status.failing_pools.len();
+        if works && serves_port && status.state == Some(WorkloadState::Unhealthy) {
+            status.state = Some(WorkloadState::Healthy);
+            status.failing_pools.extend(status.pool.clone());
         }
         // Callers run no monitors, so only an ejection takes a member down.
         let ejected = self

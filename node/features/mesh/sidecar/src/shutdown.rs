@@ -59,7 +59,8 @@ pub(super) async fn run(
                 }
                 SignalEvent::ReopenLogs => proxy.reopen_log(),
                 SignalEvent::Upgrade => {
-                    if let Some(successor) = upgrade::run(sidecar, proxy, exclusive).await {
+                    if let Some(successor) = upgrade::run(sidecar, proxy, exclusive, signals).await
+                    {
                         return Some(successor);
                     }
                 }
@@ -122,7 +123,7 @@ async fn leave(sidecar: &Sidecar) {
     let mut registered = sidecar.registered.subscribe();
     let deregistered = registered.wait_for(|state| !state.is_some_and(WorkloadState::is_running));
     let _late = timeout(DEREGISTRATION_LIMIT, deregistered).await.map(drop);
-    if was_healthy && sidecar.arguments.app.is_some() && !sidecar.is_last.get() {
+    if was_healthy && sidecar.arguments.app.is_some() && !sidecar.is_last() {
         sleep(PROPAGATION_TIME).await;
         phase.send_replace(Phase::Refusing);
         sleep(LAST_REQUESTS_TIME).await;
@@ -138,7 +139,12 @@ async fn drain(sidecar: &Sidecar, proxy: &Proxy) {
         }
     };
     // New calls have nowhere else to go, so the last workload accepts them for as long as it waits for others.
-    wait_while(&|it| sidecar.is_last.get() && it.in_flight_count > 0).await;
+    let is_needed = |it: Activity| sidecar.is_last() && it.in_flight_count > 0;
+    if is_needed(proxy.activity(sidecar)) {
+        sidecar.is_stopping.set(true);
+        sidecar.status.send_modify(|_| {});
+        wait_while(&is_needed).await;
+    }
     leave(sidecar).await;
     wait_while(&|it| it.is_busy).await;
     let cut = proxy.drain(CLOSING_TIME).await;

@@ -18,12 +18,15 @@ use anyhow::{Context, Result, bail, ensure};
 use ballast_model::status::MemberStatus;
 use ballast_upgrade::channel::{DESCRIPTOR_MAX_COUNT, pack, unpack_bytes};
 use ballast_upgrade::{Channel, Successor, manager};
+use ballastd_process::signals::Signals;
+use rustix::process::{Pid, Signal, kill_process};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
 use super::old_processes::{Activity, OldProcess};
 use super::proxy::{Phase, Proxy};
+use super::shutdown::next_stop;
 use super::state_dir::Received;
 use super::{Exclusive, Sidecar};
 
@@ -82,9 +85,10 @@ pub(super) async fn run(
     sidecar: &Sidecar,
     proxy: &Proxy,
     exclusive: &Exclusive,
+    signals: &mut Signals,
 ) -> Option<Channel> {
     manager::upgrading();
-    let result = start_successor(sidecar, proxy, exclusive).await;
+    let result = start_successor(sidecar, proxy, exclusive, signals).await;
     if let Err(error) = &result {
         tracing::error!("upgrade failed; the current process keeps serving: {error:#}");
         sidecar.upgrade_error.replace(Some(format!("{error:#}")));
@@ -97,6 +101,7 @@ async fn start_successor(
     sidecar: &Sidecar,
     proxy: &Proxy,
     exclusive: &Exclusive,
+    signals: &mut Signals,
 ) -> Result<Channel> {
     ensure!(
         std::process::id() != 1,
@@ -144,6 +149,12 @@ async fn start_successor(
         return Err(error);
     }
     tracing::info!(pid, "the new process is serving; draining the old process's connections");
+    // A stop signal that arrived meanwhile was meant for the sidecar, which is now the new process.
+    if timeout(Duration::ZERO, next_stop(signals, proxy)).await.is_ok()
+        && let Some(pid) = i32::try_from(pid).ok().and_then(Pid::from_raw)
+    {
+        let _exited = kill_process(pid, Signal::TERM);
+    }
     Ok(successor.into_channel())
 }
 

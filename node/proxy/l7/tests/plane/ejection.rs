@@ -43,9 +43,7 @@ async fn member_that_answers_503_is_ejected_after_as_many_as_may_be_and_no_more(
     let status = status(&site, 0);
     assert_eq!(status.health, Health::Down);
     assert!(status.reason.starts_with("ejected until "), "{}", status.reason);
-    assert!(
-        status.reason.ends_with(" UTC: 3 consecutive failures; monitors: the pool has no monitor")
-    );
+    assert!(status.reason.ends_with(" UTC: 3 consecutive failures"));
 }
 
 #[tokio::test]

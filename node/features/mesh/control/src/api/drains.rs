@@ -6,16 +6,18 @@ use ballast_api::base::failure::{Answer, Failure};
 use ballast_api::changes::write;
 use ballast_api::context::app::App;
 use ballast_api::context::call::Call;
+use ballast_clock::now_ms;
 use ballast_model::mesh::{MeshChange, Workload};
 use ballast_model::{State, message};
 use tokio::sync::Mutex;
 
-use super::{change, status, takes_calls, workload};
+use super::{change, service, status, takes_calls, workload, workloads};
 
 /// Held from the check of a drain until it is stored, so that two drains do not rely on each other's workload.
 static DRAINING: Mutex<()> = Mutex::const_new(());
 
 pub(super) async fn revoke(call: &Call) -> Answer {
+    record_unknown(call).await?;
     let snapshot = call.fresh_snapshot().await?;
     let workload = workload(call, &snapshot)?;
     let revocation =
@@ -23,6 +25,24 @@ pub(super) async fn revoke(call: &Call) -> Answer {
     let response = change(call, revocation).await?;
     check_owners(&call.app, workload).await?;
     Ok(response)
+}
+
+/// If the workload in the path is one that the registry lacks, adds it as revoked.
+async fn record_unknown(call: &Call) -> Answer<()> {
+    let (seen, snapshot) = (call.fresh_snapshot().await?, call.app.snapshot());
+    let (service, name) = (service(call, &seen)?, call.path_part("workload"));
+    if workload(call, &seen).is_ok() || !call.scope().owns(&service.labels) {
+        return Ok(());
+    }
+    let reports = status::reports(&call.app, &snapshot.state.config, |_| false).await;
+    let found = workloads::unknown(&snapshot.state, &reports)
+        .find(|it| it.service == service.name && it.name() == name);
+    if let Some(it) = found {
+        let change =
+            MeshChange::add_revoked(it.id.clone(), it.service.clone(), it.name(), now_ms());
+        crate::runtime::propose(&call.app.store, change).await?;
+    }
+    Ok(())
 }
 
 pub(super) async fn set_drained(call: &Call, drained: bool) -> Answer {
@@ -86,7 +106,7 @@ async fn check_substitutes(app: &App, state: &State, workload: &Workload) -> Ans
 async fn check_owners(app: &App, workload: &Workload) -> Answer<()> {
     let snapshot = app.snapshot();
     let pools: Vec<_> =
-        workload.memberships(&snapshot.state.config).map(|it| it.pool.clone()).collect();
+        workload.registered_pools(&snapshot.state.config).map(|it| it.pool.clone()).collect();
     let owners = write::silent_owners(app, &pools).await;
     if owners.is_empty() {
         return Ok(());

@@ -15,7 +15,7 @@ use ballast_model::{
     Action, Config, Diagnostic, MeshProtocol, MeshServiceSpec, ReplicationRole, State,
 };
 
-use super::status::{self, Reports};
+use super::status;
 
 /// Maximum problems of each of the two sorts, and workloads that one names.
 const LISTED_MAX_COUNT: usize = 20;
@@ -57,7 +57,7 @@ pub(crate) async fn problems(app: &App, state: &State, nodes: &[NodeReport]) -> 
         .chain(of_cas)
         .chain(on_standby(state, &status))
         .chain(second_primaries(state, &status))
-        .chain(of_workloads(&status, &replicas(state, &reports)))
+        .chain(of_workloads(&status))
         .collect();
     let [causes, faults] = [outages(state, &status), faults]
         .map(|it: Vec<_>| it.into_iter().take(LISTED_MAX_COUNT).map(Diagnostic::from).collect());
@@ -93,7 +93,7 @@ fn on_standby(state: &State, status: &MeshStatus) -> Vec<MeshProblem> {
                 && !other.standby
                 && !other.drained
                 && other.state == WorkloadState::Healthy
-                && other.health_reason.is_none()
+                && (other.health_reason.is_none() || other.has_other_role)
         });
         Some(MeshProblem::StandbyConnected {
             service: it.service.clone(),
@@ -115,18 +115,25 @@ fn second_primaries(state: &State, status: &MeshStatus) -> Vec<MeshProblem> {
             names.filter_map(|it| state.config.monitors.get(it)?.spec.postgresql.as_ref());
         probes.any(|it| it.role == ReplicationRole::Primary)
     };
-    let mut first = BTreeMap::new();
-    let problems = serving(state, status).filter_map(|workload| {
-        let pool = workload.registration.pool.as_ref().filter(|it| wants_primary(it))?;
-        let other = *first.entry(pool).or_insert(&workload.name);
-        (*other != workload.name).then(|| MeshProblem::WorkloadUnhealthy {
-            service: workload.service.clone(),
-            workload: workload.name.clone(),
-            reason: format!(
-                "both it and {other} are primaries and can get writes; drain the old primary"
-            ),
-        })
+    let mut primaries = BTreeMap::<_, Vec<_>>::new();
+    // A drained workload keeps its connections, which can still write.
+    let writable = status.workloads.iter().filter(|it| {
+        it.state == WorkloadState::Healthy && (!it.drained || it.in_flight_count > Some(0))
     });
+    let writable: BTreeSet<_> = writable.map(|it| (&it.service, &it.name)).collect();
+    for workload in
+        state.mesh.workloads.values().filter(|it| writable.contains(&(&it.service, &it.name)))
+    {
+        for it in workload.memberships(&state.config).filter(|it| wants_primary(it.pool)) {
+            primaries.entry((it.service, it.pool)).or_default().push(workload.name.clone());
+        }
+    }
+    let problems =
+        primaries.into_iter().filter(|it| it.1.len() > 1).map(|((service, _), mut workloads)| {
+            workloads.sort();
+            workloads.truncate(LISTED_MAX_COUNT);
+            MeshProblem::SeveralPrimaries { service: service.clone(), workloads }
+        });
     problems.collect()
 }
 
@@ -203,21 +210,7 @@ fn pools_in_use<'a>(config: &'a Config, service: &'a MeshServiceSpec) -> BTreeSe
     pools
 }
 
-/// The service and name of each workload that has another role than its pool requires, while another workload has that role.
-fn replicas<'a>(state: &'a State, reports: &Reports<'_>) -> BTreeSet<(&'a String, &'a String)> {
-    let workloads = &state.mesh.workloads;
-    let healthy =
-        workloads.values().filter(|it| it.state() == WorkloadState::Healthy && !it.drained);
-    let served: BTreeSet<_> = healthy.map(|it| &it.registration.pool).collect();
-    let sidecars = reports.iter().flat_map(|it| &it.1).flat_map(|it| &it.sidecars);
-    let replicas = sidecars.filter(|it| it.1.has_other_role).filter_map(|it| workloads.get(&it.0));
-    replicas
-        .filter(|it| served.contains(&it.registration.pool))
-        .map(|it| (&it.service, &it.name))
-        .collect()
-}
-
-fn of_workloads(status: &MeshStatus, replicas: &BTreeSet<(&String, &String)>) -> Vec<MeshProblem> {
+fn of_workloads(status: &MeshStatus) -> Vec<MeshProblem> {
     let mut disconnected = BTreeMap::<_, Vec<_>>::new();
     let mut unhealthy = Vec::new();
     let has_just_died = |it: &WorkloadStatus| {
@@ -232,9 +225,9 @@ fn of_workloads(status: &MeshStatus, replicas: &BTreeSet<(&String, &String)>) ->
             && workload.health_reason.is_none()
         {
             disconnected.entry(&workload.service).or_default().push(workload.name.clone());
-        } else if let Some(reason) = workload.health_reason.clone().filter(|_| {
-            !workload.drained && !replicas.contains(&(&workload.service, &workload.name))
-        }) {
+        } else if let Some(reason) =
+            workload.health_reason.clone().filter(|_| !workload.drained && !workload.has_other_role)
+        {
             unhealthy.push(MeshProblem::WorkloadUnhealthy {
                 service: workload.service.clone(),
                 workload: workload.name.clone(),

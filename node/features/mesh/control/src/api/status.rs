@@ -92,7 +92,8 @@ pub(super) fn combine(app: &App, state: &State, reports: &Reports<'_>) -> MeshSt
     for workload in &workloads {
         counts.entry(&workload.service).or_default().1 += usize::from(workload.state.is_running());
         if workload.state == WorkloadState::Healthy && !workload.drained {
-            for service in workload.ports.iter().chain([&workload.service]) {
+            let serves_own = workload.pool.is_some() || workload.ports.is_empty();
+            for service in workload.ports.iter().chain(serves_own.then_some(&workload.service)) {
                 counts.entry(service).or_default().0 += 1;
             }
         }

@@ -3,10 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ballast_clock::now_ms;
+use ballast_mesh::protocol::UnknownWorkload;
 use ballast_model::State;
 use ballast_model::mesh::{Credential, Workload, WorkloadFault, WorkloadState, WorkloadStatus};
 
 use super::status::Reports;
+use super::takes_calls;
 
 /// Maximum callers that a reason names.
 const CALLER_MAX_COUNT: usize = 5;
@@ -38,6 +40,9 @@ pub(super) fn statuses(
         .filter(|it| it.state() == WorkloadState::Healthy)
         .flat_map(|it| it.memberships(&state.config).map(|it| it.pool))
         .collect();
+    let serving = state.mesh.workloads.values().filter(|it| takes_calls(it));
+    let served: BTreeSet<_> =
+        serving.flat_map(|it| it.memberships(&state.config)).map(|it| it.pool).collect();
     // Pods that have left in order would soon outnumber the running ones.
     let is_gone = |it: &Workload| {
         matches!(it.credential, Credential::Pod(_))
@@ -74,10 +79,21 @@ pub(super) fn statuses(
             });
             let expires_s =
                 sidecar.map_or(registration.certificate_expires_s, |(.., expires_s)| *expires_s);
+            let trouble = fault
+                .map(describe)
+                .or_else(|| (own?.state? == WorkloadState::Offline).then(|| LEFT.to_owned()))
+                .or_else(|| own?.health_reason.clone())
+                .or(ejected)
+                .or_else(|| is_waiting.then(|| WAITING.to_owned()));
+            let role_reason = own.and_then(|it| it.role_reason.clone());
+            let mut pools = registration.pool.iter().chain(&registration.failing_pools);
+            let has_other_role =
+                trouble.is_none() && role_reason.is_some() && pools.all(|it| served.contains(it));
+            let is_passing = |pool: &String| !registration.failing_pools.contains(pool);
             WorkloadStatus {
                 service: workload.service.clone(),
                 name: workload.name.clone(),
-                pool: registration.pool.clone(),
+                pool: registration.pool.clone().filter(is_passing),
                 address: registration.address,
                 state: match workload.state() {
                     WorkloadState::Healthy if is_failing => WorkloadState::Unhealthy,
@@ -86,25 +102,47 @@ pub(super) fn statuses(
                 since_ms: workload.since_ms,
                 drained: workload.drained,
                 standby: registration.standby,
-                ports: registration.ports.keys().cloned().collect(),
+                has_other_role,
+                ports: (registration.ports.iter().filter(|it| is_passing(&it.1.pool)))
+                    .map(|it| it.0.clone())
+                    .collect(),
                 node: sidecar.map(|(node, ..)| (*node).clone()),
                 version: own.map(|it| it.version.clone()),
                 upgrade_error: own.and_then(|it| it.upgrade_error.clone()),
                 old_process_count: own.map_or(0, |it| it.old_process_count),
                 certificate_expires_at_ms: (expires_s > 0).then(|| expires_s.saturating_mul(1_000)),
                 in_flight_count: own.and_then(|it| it.in_flight_count),
-                health_reason: fault
-                    .map(describe)
-                    .or_else(|| (own?.state? == WorkloadState::Offline).then(|| LEFT.to_owned()))
-                    .or_else(|| own?.health_reason.clone())
-                    .or(ejected)
-                    .or_else(|| is_waiting.then(|| WAITING.to_owned())),
+                health_reason: trouble.or(role_reason),
                 error: own.and_then(|it| it.error.clone()),
             }
         });
-    let mut workloads: Vec<_> = workloads.collect();
+    let unknown = unknown(state, reports).map(|it| {
+        let source = it.source.map(|ip| format!(" from {ip}")).unwrap_or_default();
+        WorkloadStatus {
+            service: it.service.clone(),
+            name: it.name(),
+            state: WorkloadState::Unhealthy,
+            health_reason: Some(format!(
+                "it connects{source} with a valid certificate, but the cluster has no record of it, as after a restore; give it a new token, or revoke it"
+            )),
+            ..WorkloadStatus::default()
+        }
+    });
+    let mut workloads: Vec<_> = workloads.chain(unknown).collect();
     workloads.sort_by(|a, b| (&a.service, &a.name).cmp(&(&b.service, &b.name)));
     workloads
+}
+
+/// The workloads that nodes have seen, and that are still not in the registry.
+pub(super) fn unknown<'a>(
+    state: &State,
+    reports: &'a Reports<'_>,
+) -> impl Iterator<Item = &'a UnknownWorkload> + use<'a> {
+    let mut all: Vec<_> = reports.iter().flat_map(|it| &it.1).flat_map(|it| &it.unknown).collect();
+    all.retain(|it| !state.mesh.workloads.contains_key(&it.id));
+    all.sort_by_key(|it| (&it.id, it.source.is_none()));
+    all.dedup_by_key(|it| &it.id);
+    all.into_iter()
 }
 
 fn describe(fault: WorkloadFault) -> String {

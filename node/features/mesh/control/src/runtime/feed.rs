@@ -1,6 +1,6 @@
 //! What sidecars are sent for one snapshot. It is encoded once per service, however many sidecars that has.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use ballast_mesh::Authorities;
@@ -58,19 +58,21 @@ impl Feed {
         by_service.entry(service.to_owned()).or_insert_with(encode).clone()
     }
 
-    /// Whether no other workload of its pool takes calls. A TCP service's standby does not count, because it is often
-    /// read-only, and connections would stay there.
-    pub(super) fn is_last(&self, workload: &Workload) -> bool {
-        let service = self.resolved.mesh_services.get(&workload.service);
-        let is_tcp = service.is_some_and(|it| it.spec.protocol == MeshProtocol::Tcp);
-        let pool = workload.registration.pool.as_ref().and_then(|it| self.resolved.pools.get(it));
-        pool.is_some_and(|pool| {
-            let is_own = |it: &MemberSpec| it.name.as_ref() == Some(&workload.name);
-            let enabled =
-                || pool.spec.members.iter().filter(|it| it.admin_state == AdminState::Enabled);
+    /// The workload's pools in which no other workload takes calls. A TCP service's standby does not count, because it is
+    /// often read-only, and connections would stay there.
+    pub(super) fn last_in(&self, workload: &Workload) -> BTreeSet<String> {
+        let is_own = |it: &MemberSpec| it.name.as_ref() == Some(&workload.name);
+        let pools = workload.memberships(&self.resolved).filter_map(|membership| {
+            let is_tcp = self.resolved.mesh_services.get(membership.service)?.spec.protocol
+                == MeshProtocol::Tcp;
+            let members = &self.resolved.pools.get(membership.pool)?.spec.members;
+            let enabled = || members.iter().filter(|it| it.admin_state == AdminState::Enabled);
             let priority = enabled().find(|it| is_own(it)).map_or(0, |it| it.priority);
-            enabled().all(|it| is_own(it) || is_tcp && it.priority < priority)
-        })
+            enabled()
+                .all(|it| is_own(it) || is_tcp && it.priority < priority)
+                .then(|| membership.pool.clone())
+        });
+        pools.collect()
     }
 }
 

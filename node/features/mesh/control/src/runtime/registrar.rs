@@ -2,7 +2,7 @@
 //!
 //! Invariant: it reconciles state instead of queuing changes, so a write that failed or was overwritten is repeated.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -59,6 +59,7 @@ fn outdated(mesh: &Mesh, state: &State) -> BTreeMap<String, Registration> {
             fault: None,
             standby: status.standby && !is_held,
             ports: if knows_all { status.ports.clone() } else { BTreeMap::new() },
+            failing_pools: if knows_all { status.failing_pools.clone() } else { BTreeSet::new() },
             ca_generation: status.ca_generation.filter(|_| knows_all),
         };
         let is_outdated = *stored != wanted

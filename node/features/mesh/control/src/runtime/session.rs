@@ -2,6 +2,7 @@
 //!
 //! Invariant: a workload that is revoked or unknown gets neither configuration nor certificates.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,7 +10,7 @@ use std::time::Duration;
 use ballast_clock::since_epoch;
 use ballast_mesh::protocol::{
     self, Channel, FromNode, FromSidecar, HEARTBEAT_INTERVAL, Refusal, SIDECAR_MESSAGE_MAX_BYTES,
-    SILENCE_LIMIT, SidecarStatus,
+    SILENCE_LIMIT, SidecarStatus, UnknownWorkload,
 };
 use ballast_mesh::{Identity, WorkloadId};
 use ballast_model::State;
@@ -43,7 +44,7 @@ struct Session<'a> {
     sent_revoked: Option<Arc<[u8]>>,
     sent_configuration: Option<Arc<[u8]>>,
     sent_state: Option<WorkloadState>,
-    sent_is_last: bool,
+    sent_last_in: BTreeSet<String>,
 }
 
 /// `anonymous` is held until the workload is known to be in the registry.
@@ -53,7 +54,8 @@ pub(super) async fn serve(
     identity: &Identity,
     anonymous: impl Send,
 ) -> io::Result<()> {
-    let port = stream.get_ref().0.local_addr()?.port();
+    let (port, source) =
+        (stream.get_ref().0.local_addr()?.port(), stream.get_ref().0.peer_addr()?.ip());
     let mut channel = Channel::new(stream, SIDECAR_MESSAGE_MAX_BYTES, SILENCE_LIMIT);
     let FromSidecar::Status(status) = timeout(SILENCE_LIMIT, channel.receive()).await??? else {
         return Err(io::ErrorKind::InvalidData.into());
@@ -66,7 +68,17 @@ pub(super) async fn serve(
         Err(Refusal::Unknown) if !is_current => {
             return channel.send(&refused(Refusal::Unavailable)).await;
         }
-        Err(refusal) => return channel.send(&refused(refusal)).await,
+        Err(refusal) => {
+            let is_valid = identity.not_after_s > since_epoch().as_secs();
+            if let Some(service) =
+                identity.service().filter(|_| refusal == Refusal::Unknown && is_valid)
+            {
+                let seen =
+                    UnknownWorkload { id: key, service: service.to_owned(), source: Some(source) };
+                server.traffic.mesh.observed().unknown.note(seen);
+            }
+            return channel.send(&refused(refusal)).await;
+        }
     };
     drop(anonymous);
     let (service, number, replaced) =
@@ -102,7 +114,7 @@ pub(super) async fn serve(
         sent_revoked: None,
         sent_configuration: None,
         sent_state: None,
-        sent_is_last: false,
+        sent_last_in: BTreeSet::new(),
     };
     session.channel.send(&FromNode::Welcome { is_current, index: snapshot.index }).await?;
     drop(snapshot);
@@ -141,10 +153,10 @@ impl Session<'_> {
         let feed = self.server.feeds.latest(store);
         let state = match admit(&feed.snapshot.state, &self.key) {
             Ok(workload) if workload.registration.session > self.number => Err(replaced()),
-            Ok(workload) => Ok((workload.state(), feed.is_last(workload))),
+            Ok(workload) => Ok((workload.state(), feed.last_in(workload))),
             Err(refusal) => Err(refused(refusal)),
         };
-        let (state, is_last) = match state {
+        let (state, last_in) = match state {
             Ok(state) => state,
             Err(refusal) => {
                 return self
@@ -169,14 +181,14 @@ impl Session<'_> {
         if self.sent_state.replace(state) != Some(state) {
             bytes.extend(protocol::encode(&FromNode::Registered(state)));
         }
-        let was_last = std::mem::replace(&mut self.sent_is_last, is_last);
-        if bytes.is_empty() && !is_due && is_last == was_last {
+        if bytes.is_empty() && !is_due && last_in == self.sent_last_in {
             return Ok(());
         }
+        self.sent_last_in.clone_from(&last_in);
         bytes.extend(protocol::encode(&FromNode::Heartbeat {
             has_quorum: store.status().has_quorum,
             index: feed.snapshot.index,
-            is_last,
+            last_in,
         }));
         drop(feed);
         self.channel.send_encoded(&bytes).await
@@ -204,13 +216,21 @@ impl Session<'_> {
                 let ports = report.ports.iter().filter(|it| config.is_port_of(it.0, &self.service));
                 for (service, report) in ports.chain([(&self.service, &report)]) {
                     let is_known = |name: &str| config.is_mesh_caller(name);
-                    let offline = report.callers.iter().filter(|id| {
-                        let workload = snapshot.state.mesh.workloads.get(*id);
-                        workload.is_some_and(|it| it.state() == WorkloadState::Offline)
-                    });
                     let mut observed = mesh.observed();
                     observed.traffic.add(service, report, is_known, since_epoch().as_secs());
-                    observed.offline_callers.extend(offline.map(|id| (id.clone(), Instant::now())));
+                    for (id, service) in report.calling.iter().filter(|it| is_known(it.1)) {
+                        match snapshot.state.mesh.workloads.get(id).map(|it| it.state()) {
+                            Some(WorkloadState::Offline) => {
+                                _ = observed.offline_callers.insert(id.clone(), Instant::now())
+                            }
+                            Some(_) => {}
+                            None => observed.unknown.note(UnknownWorkload {
+                                id: id.clone(),
+                                service: service.clone(),
+                                source: None,
+                            }),
+                        }
+                    }
                 }
             }
             FromSidecar::Renew(request_pem) => {
@@ -288,7 +308,13 @@ fn bounded(status: SidecarStatus) -> SidecarStatus {
             .address
             .filter(|it| !it.ip().is_unspecified() && !it.ip().is_multicast() && it.port() != 0),
         standby: status.standby,
-        has_other_role: status.has_other_role,
+        role_reason: status.role_reason.map(text),
+        failing_pools: status
+            .failing_pools
+            .into_iter()
+            .take(protocol::PORT_MAX_COUNT + 1)
+            .map(text)
+            .collect(),
         ports: (status.ports.into_iter().take(protocol::PORT_MAX_COUNT))
             .map(|(service, it)| (text(service), ServedPort { pool: text(it.pool), ..it }))
             .collect(),

@@ -1,4 +1,4 @@
-//! Tests the ports of the standby workloads that are connected to this node.
+//! Tests the ports of the standby workloads and replicas that are connected to this node.
 //!
 //! A standby gets no calls, so a firewall in front of it would otherwise go unnoticed until a failover.
 
@@ -26,7 +26,10 @@ pub(super) async fn watch(mesh: &Mesh) {
         sleep(INTERVAL).await;
         let standbys: Vec<_> = {
             let observed = mesh.observed();
-            let all = observed.sidecars.iter().filter(|(_, it)| it.status.standby);
+            let all = observed
+                .sidecars
+                .iter()
+                .filter(|(_, it)| it.status.standby || it.status.role_reason.is_some());
             all.map(|(id, it)| ((id.clone(), it.session), addresses(&it.status))).collect()
         };
         let probes = futures_util::stream::iter(standbys)
@@ -40,7 +43,9 @@ pub(super) async fn watch(mesh: &Mesh) {
 
 /// The mTLS ports that would get calls after a failover.
 fn addresses(status: &SidecarStatus) -> Vec<SocketAddr> {
-    let main = status.address.filter(|_| status.state == Some(WorkloadState::Healthy));
+    let main = status
+        .address
+        .filter(|_| status.state == Some(WorkloadState::Healthy) || status.role_reason.is_some());
     let further = main
         .into_iter()
         .flat_map(|main| status.ports.values().map(move |it| SocketAddr::new(main.ip(), it.port)));

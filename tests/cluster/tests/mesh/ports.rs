@@ -1,0 +1,120 @@
+//! Workloads whose ports have different health: a primary and its replicas, and the last workload of one port.
+
+use std::net::SocketAddr;
+
+use anyhow::{Result, ensure};
+use ballast_model::mesh::WorkloadState;
+use ballast_model::status::ClusterStatus;
+use ballast_test_support::{Origin, Sidecar, wait_for};
+use rustix::process::Signal;
+use serde_json::{Value, json};
+
+use super::{LIMIT, Shop, connect_to_db, wait_for_close};
+
+/// A third workload of orders is the only one with the TCP port `feed`, which `caller` reaches at `address`.
+struct Feed {
+    shop: Shop,
+    sidecar: Sidecar,
+    address: SocketAddr,
+    _origin: Origin,
+    _caller: Sidecar,
+}
+
+impl Feed {
+    async fn start() -> Result<Self> {
+        let shop = Shop::on_one_node().await?;
+        let port = shop.cluster.nodes[0].host().free_port()?;
+        let feed = json!({ "port_of": "orders", "protocol": "tcp", "pools": ["feed"], "allow": [{ "from": ["reader"] }] });
+        let reader = json!({ "calls": [{ "service": "feed", "port": port }] });
+        let file = json!({
+            "pools": [{ "name": "feed", "spec": { "on_member_down": "reset" } }],
+            "mesh_services": [{ "name": "feed", "spec": feed }, { "name": "reader", "spec": reader }],
+        });
+        shop.cluster.apply(&file).await?;
+        let origin = Origin::start(&shop.lab.host("orders-3", 27)?).await?;
+        let sidecar =
+            Sidecar::prepare(&shop.cluster, origin.host(), "orders", Some(origin.http())).await?;
+        // The drain timeout is longer than the test.
+        let mut sidecar =
+            sidecar.with(&[], &[&format!("--port=feed={}", origin.tcp()), "--drain-timeout-s=600"]);
+        sidecar.resume()?;
+        let caller =
+            Sidecar::start(&shop.cluster, &shop.lab.host("reader-1", 28)?, "reader", None).await?;
+        let address = caller.local(port);
+        wait_for("a connection to the port", LIMIT, async || connect_to_db(address).await.is_ok())
+            .await?;
+        Ok(Self { shop, sidecar, address, _origin: origin, _caller: caller })
+    }
+
+    /// Waits until the pool of orders has only its first two workloads, and the port still has the third.
+    async fn expect_only_the_port(&self) -> Result<()> {
+        wait_for("the workload to serve only its port", LIMIT, async || {
+            let services =
+                self.shop.cluster.client().mesh_status().await.unwrap_or_default().services;
+            let count =
+                |name: &str| services.iter().find(|it| it.name == name).map(|it| it.healthy_count);
+            (count("orders"), count("feed")) == (Some(2), Some(1))
+        })
+        .await?;
+        connect_to_db(self.address).await.map(drop)
+    }
+}
+
+/// A TCP monitor that expects this text in the response to an HTTP request.
+fn monitor(name: &str, expect: &str, role_check: bool) -> Value {
+    let steps = json!([{ "send": "GET / HTTP/1.0\r\nHost: x\r\n\r\n", "expect": expect }]);
+    let spec = json!({ "type": "tcp", "role_check": role_check, "tcp": { "steps": steps }, "interval_ms": 500, "timeout_ms": 400 });
+    json!({ "name": name, "spec": spec })
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_replica_serves_its_further_port_and_is_no_problem() -> Result<()> {
+    let feed = Feed::start().await?;
+    let file = json!({
+        "monitors": [monitor("role", "orders-1", true), monitor("works", "HTTP/1", false)],
+        "pools": [{ "name": "orders", "spec": { "monitors": ["role", "works"] } }],
+    });
+    feed.shop.cluster.apply(&file).await?;
+    wait_for("the replica to serve only its port", LIMIT, async || {
+        let status = feed.shop.cluster.client().mesh_status().await.unwrap_or_default();
+        status
+            .workloads
+            .iter()
+            .any(|it| it.has_other_role && it.pool.is_none() && it.ports == ["feed"])
+    })
+    .await?;
+    connect_to_db(feed.address).await?;
+    let explained =
+        feed.shop.cluster.ctl().run(["mesh", "explain", "orders", "--from", "web"]).await?;
+    ensure!(explained.contains("orders-1") && !explained.contains("orders-3"), "{explained}");
+    let is_quiet =
+        |it: &ClusterStatus| it.diagnostics.iter().all(|it| it.code != "mesh_workload_unhealthy");
+    feed.shop.cluster.wait_for_status("no problem", LIMIT, is_quiet).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_connections_to_a_port_that_fails_its_checks_are_reset() -> Result<()> {
+    let feed = Feed::start().await?;
+    let connection = connect_to_db(feed.address).await?;
+    let pool =
+        json!({ "name": "feed", "spec": { "on_member_down": "reset", "monitors": ["never"] } });
+    feed.shop
+        .cluster
+        .apply(&json!({ "monitors": [monitor("never", "no such text", false)], "pools": [pool] }))
+        .await?;
+    wait_for_close(connection).await?;
+    feed.shop.wait_for_problem("mesh_workload_unhealthy").await?;
+    feed.sidecar.wait_for_state(&feed.shop.cluster, WorkloadState::Healthy).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_last_workload_of_a_port_leaves_its_other_pools_and_serves_that_port_while_it_drains()
+-> Result<()> {
+    let mut feed = Feed::start().await?;
+    let pooled = connect_to_db(feed.address).await?;
+    feed.sidecar.signal(Signal::TERM)?;
+    feed.expect_only_the_port().await?;
+    drop(pooled);
+    ensure!(feed.sidecar.process()?.wait(LIMIT).await?.success());
+    Ok(())
+}

@@ -93,7 +93,7 @@ enum Task {
     Release(package::release::Options),
     /// Restore a scheduled backup from a real S3-compatible server; as root.
     S3,
-    /// Test service discovery against a real Consul and a real Podman; as root.
+    /// Test service discovery against a real Consul, Docker and Podman; as root.
     Discovery,
     /// Pack programs that are built already, for suites that install them.
     #[command(hide = true)]

@@ -1,11 +1,13 @@
-//! Service discovery against a real Consul and a real Podman.
+//! Service discovery against a real Consul, Docker and Podman.
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use ballast_model::spec::site::rollout::RolloutState;
 use ballast_model::{AdminState, NodeRole, SiteSpec};
 use ballast_test_support::peers::consul::{Consul, TOKEN};
+use ballast_test_support::peers::docker::Docker;
 use ballast_test_support::peers::podman::Podman;
 use ballast_test_support::{Cluster, Lab, Load, LoadOptions, NodeOptions, Origin, wait_for};
 use serde_json::{Value, json};
@@ -180,11 +182,20 @@ async fn a_node_that_cannot_reach_consul_takes_its_members_from_the_other_node()
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs Consul; run `cargo xtask discovery`"]
-async fn a_check_rolls_back_a_wrong_token_although_no_request_fails() -> Result<()> {
+async fn a_check_rolls_back_a_wrong_token_or_service_although_no_request_fails() -> Result<()> {
+    let token =
+        expect_rollback(|file| file["discovery_sources"][0]["spec"]["acl_token"] = "".into());
+    let services =
+        json!([{ "source": "src", "service": "shop" }, { "source": "src", "service": "typo" }]);
+    let service = expect_rollback(|file| file["pools"][0]["spec"]["services"] = services);
+    tokio::try_join!(token, service).map(drop)
+}
+
+async fn expect_rollback(change: impl FnOnce(&mut Value)) -> Result<()> {
     let lab = Lab::loopback()?;
     let (pair, _consul, _origins) = with_consul(&lab).await?;
     let (load, mut file) = (pair.load().await?, pair.file.clone());
-    file["discovery_sources"][0]["spec"]["acl_token"] = "".into();
+    change(&mut file);
     let mut options = ballast_client::ApplyOptions::default();
     (options.confirm_within_ms, options.write.auto_confirm) = (Some(60_000), true);
     let client = pair.cluster.client();
@@ -224,6 +235,40 @@ async fn a_canary_needs_instances_of_its_own_that_consul_still_lists() -> Result
     shows("rollout status shop -o json", "\"running\"").await?;
     deregister(&consul, "c").await?;
     pair.expect_problem("rollout_canary_down", Some("next")).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Consul; run `cargo xtask discovery`"]
+async fn the_canary_takes_over_when_consul_marks_the_stable_pool_as_failed() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let (pair, consul, mut origins) = with_consul(&lab).await?;
+    register(&consul, "next", "c", origins[2].http()).await?;
+    let services = json!([{ "source": "src", "service": "next" }]);
+    pair.cluster
+        .apply(&json!({ "pools": [{ "name": "next", "spec": { "services": services } }] }))
+        .await?;
+    pair.ctl("rollout start shop next").await?;
+    let state = async || pair.cluster.client().rollout("shop").await.map(|it| it.state).ok();
+    wait_for("the first step", LIMIT, async || state().await == Some(RolloutState::Running))
+        .await?;
+    // A check with a TTL starts as critical.
+    let fail = async |id: &str| {
+        consul
+            .put("agent/check/register", &json!({ "Name": id, "ServiceID": id, "TTL": "1h" }))
+            .await
+    };
+    for origin in &mut origins[..2] {
+        origin.kill()?;
+        fail(origin.name()).await?;
+    }
+    pair.expect_members(&[]).await?;
+    pair.expect_problem("rollout_stable_down", Some("pool next gets all traffic")).await?;
+    let load = pair.load().await?;
+    fail("c").await?;
+    pair.expect_problem("discovery_empty", Some("pool next")).await?;
+    origins[2].wait_for_requests(300, LIMIT).await?;
+    ensure!(state().await == Some(RolloutState::Running));
+    expect_no_loss(load).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -311,6 +356,30 @@ async fn no_request_is_lost_when_podman_restarts_or_all_its_containers_are_repla
     podman.run("rm --force --time=1 a b").await?;
     pair.expect_members(&["c", "d"]).await?;
     expect_no_loss(load).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Docker and root; run `cargo xtask discovery`"]
+async fn containers_leave_when_docker_shuts_down_and_return_with_it() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let mut docker = Docker::start(&lab.host("docker", 40)?).await?;
+    let pair = Pair::start(&lab, json!({ "type": "docker", "url": docker.url() })).await?;
+    for (name, service) in [("other", "payroll"), ("one", "shop"), ("two", "shop")] {
+        docker.run_origin(name, service).await?;
+    }
+    pair.expect_members(&["one", "two"]).await?;
+    docker.run("pause one").await?;
+    pair.expect_members(&["two"]).await?;
+    docker.run("unpause one").await?;
+    pair.expect_members(&["one", "two"]).await?;
+
+    // The engine assigns the addresses again before it opens its API.
+    docker.stop().await?;
+    pair.expect_members(&[]).await.context("another container may get their addresses")?;
+    docker.resume().await?;
+    pair.expect_members(&["one", "two"]).await?;
+    pair.expect_problem("discovery_empty", None).await?;
+    expect_no_loss(pair.load().await?).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

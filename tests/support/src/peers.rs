@@ -1,6 +1,7 @@
 //! Other people's routers, run on hosts of the lab: what Ballast must agree with.
 
 pub mod consul;
+pub mod docker;
 pub mod frr;
 pub mod haproxy;
 pub mod keepalived;

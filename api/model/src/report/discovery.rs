@@ -39,7 +39,7 @@ pub struct ServiceStatus {
     pub service: String,
     /// Number of members, without those that are being drained because they have left.
     pub member_count: usize,
-    /// Whether the source has responded without a healthy instance. The members are then the last known ones.
+    /// Whether the source has responded without a healthy, usable instance. The members are then the last known ones.
     pub is_empty: bool,
     /// Number of healthy instances that cannot be used.
     pub ignored_count: usize,

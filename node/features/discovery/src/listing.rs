@@ -34,6 +34,9 @@ pub(crate) struct Instance {
     pub(crate) condition: Condition,
     pub(crate) weight: u16,
     pub(crate) location: Location,
+    /// A container's addresses on all its networks, including those that the source does not use.
+    #[serde(default)]
+    pub(crate) ips: Vec<IpAddr>,
     /// The port to use unless the pool names one.
     pub(crate) port: Option<u16>,
 }
@@ -84,14 +87,20 @@ impl Instance {
         }
     }
 
+    /// Whether it is a container that has given up `address`, which the engine can then assign to another.
+    pub(crate) fn has_released(&self, address: SocketAddr) -> bool {
+        !matches!(self.location, Location::Shared(_)) && !self.occupies(address)
+    }
+
     /// Whether connections to `address` reach this instance.
     pub(crate) fn occupies(&self, address: SocketAddr) -> bool {
-        match &self.location {
-            Location::Own(ip) => *ip == address.ip(),
-            Location::Shared(_) => self.address(None, false).is_ok_and(|it| it == address),
-            Location::Published(all) => all.iter().any(|it| it.1 == address),
-            Location::Unknown(_) => false,
-        }
+        self.ips.contains(&address.ip())
+            || match &self.location {
+                Location::Own(ip) => *ip == address.ip(),
+                Location::Shared(_) => self.address(None, false).is_ok_and(|it| it == address),
+                Location::Published(all) => all.iter().any(|it| it.1 == address),
+                Location::Unknown(_) => false,
+            }
     }
 }
 

@@ -22,7 +22,8 @@ pub(crate) struct Members {
     pub(crate) held: BTreeSet<String>,
     /// Whether a UDP virtual server uses the pool.
     pub(crate) is_udp: bool,
-    /// Whether another service of the pool has a healthy instance, so that none that fails its checks needs to be kept.
+    /// Whether another service of the pool, or the other pool of its rollout, has a healthy instance. None that fails its
+    /// checks needs to be kept then.
     pub(crate) has_others: bool,
     /// Whether the entry's tags were edited since the last update. The members that they no longer select then get no drain
     /// time, so that the edit can be judged, and undone, by its effect on clients.
@@ -45,9 +46,11 @@ impl Members {
         let condition = |member: &DiscoveredMember| {
             listing.instances.iter().find(|it| it.name == member.instance).map(|it| it.condition)
         };
-        let has_stopped =
-            |member: &DiscoveredMember| listing.is_complete && condition(member).is_none();
-        self.is_empty = found.is_empty() && self.ignored.is_empty();
+        let has_stopped = |member: &DiscoveredMember| {
+            let instance = listing.instances.iter().find(|it| it.name == member.instance);
+            listing.is_complete && instance.is_none_or(|it| it.has_released(member.address))
+        };
+        self.is_empty = found.is_empty();
         if found.iter().all(|it| self.held.contains(&it.instance)) {
             let kept = self.present.iter().filter(|member| {
                 found
@@ -59,7 +62,7 @@ impl Members {
                     && !is_reused(member, listing)
             });
             let kept: Vec<_> = kept.cloned().collect();
-            self.is_empty |= !kept.is_empty() && self.ignored.is_empty();
+            self.is_empty |= !kept.is_empty();
             found.extend(kept);
         }
         let addresses: BTreeSet<_> = found.iter().map(|it| it.address).collect();
@@ -224,6 +227,7 @@ mod tests {
             condition: *condition,
             weight: u16::from(*last) * 250,
             location: Location::Own([10, 0, 0, *last].into()),
+            ips: Vec::new(),
             port: Some(80),
         });
         Listing { instances: instances.collect(), ..Listing::default() }
@@ -294,6 +298,30 @@ mod tests {
         members.remove_stopped(&stopped, Some(&listing(BOTH)));
         assert_eq!(members.all().len(), 2);
         members.remove_stopped(&stopped, None);
+        assert_eq!(members.all().iter().map(|it| &*it.instance).collect::<Vec<_>>(), ["a2"]);
+    }
+
+    #[test]
+    fn a_service_whose_instances_are_all_unusable_counts_as_empty() {
+        let (service, mut unusable) = (PoolService::new("s", "a"), listing(BOTH));
+        let (mut members, _) = after(&service, &[BOTH]);
+        unusable.instances.iter_mut().for_each(|it| it.port = None);
+        members.update(&service, &unusable, Instant::now());
+        let status = members.status("", "");
+        assert_eq!((status.is_empty, status.member_count, status.ignored_count), (true, 2, 2));
+    }
+
+    #[test]
+    fn a_container_without_a_usable_address_is_kept_only_while_it_has_its_old_one() {
+        let (service, mut moved) = (PoolService::new("s", "a"), listing(BOTH));
+        let (mut members, _) = after(&service, &[BOTH]);
+        moved.is_complete = true;
+        moved
+            .instances
+            .iter_mut()
+            .for_each(|it| it.location = Location::Unknown(Message::verbatim("none")));
+        moved.instances[1].ips = vec![[10, 0, 0, 2].into()];
+        members.update(&service, &moved, Instant::now());
         assert_eq!(members.all().iter().map(|it| &*it.instance).collect::<Vec<_>>(), ["a2"]);
     }
 

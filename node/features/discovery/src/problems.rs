@@ -40,7 +40,11 @@ pub(crate) fn all(config: &Config, nodes: &[NodeReport]) -> Problems {
         if seen.iter().any(|it| it.1.member_count > 0 && !it.1.is_empty) {
             unused.extend(sites::unused(config, pool));
         }
-        let empty = || seen.iter().filter(|it| it.1.is_empty);
+        // Unless members are kept, the problem of the ignored instances says it all.
+        let empty = || {
+            seen.iter()
+                .filter(|(_, it)| it.is_empty && (it.member_count > 0 || it.ignored_count == 0))
+        };
         if let Some(member_count) = empty().map(|it| it.1.member_count).min()
             && !is_retired(config, pool)
         {

@@ -232,7 +232,8 @@ fn refusal(
     {
         return Some(message!(
             "discovery.name_taken",
-            "{resource} was not created by this source; use another value for ballast.service",
+            "{resource} was not created by this source; remove the label ballast.domains, or use another value for \
+             ballast.service",
             resource = Message::resource(kind, service)
         ));
     }
@@ -255,7 +256,8 @@ fn refusal(
         ),
         true => message!(
             "discovery.domain_of_label_site",
-            "{domain} belongs to site {site}; to move it, remove that site's containers, and delete the site",
+            "{domain} belongs to site {site}; to move it, roll that site out to a pool with the new service, or remove its \
+             containers and delete it",
             domain,
             site = it.name
         ),

@@ -39,7 +39,7 @@ pub(crate) struct Source {
 /// Where a feed sends its results.
 pub(crate) struct Outlet {
     pub(crate) latest: watch::Sender<Latest>,
-    /// The instances that were being stopped when the source failed. Others may get their addresses before it recovers.
+    /// The instances that have stopped since the last listing, while the source fails. Others may get their addresses before it recovers.
     pub(crate) stopped: watch::Sender<BTreeSet<String>>,
     pub(crate) wake: Arc<Notify>,
 }

@@ -48,6 +48,8 @@ struct Entry {
     members: Option<Members>,
     /// The instances that an operator has taken out of service.
     held: BTreeSet<String>,
+    /// The other pool of an active rollout, which takes the clients if this one has no member.
+    substitute: Option<String>,
     is_udp: bool,
     is_new: bool,
 }
@@ -171,7 +173,15 @@ impl Task {
             sources.iter().map(|(name, it)| (((*name).clone(), None), it)).collect();
         let (entries, published) =
             (std::mem::take(&mut self.entries), Arc::clone(&self.members.borrow()));
+        let rollouts = config.sites.iter().filter_map(|it| it.spec.rollout.as_deref());
+        let substitutes: BTreeMap<_, _> = rollouts
+            .filter(|it| it.state.is_active() && it.percent() > 0)
+            .flat_map(|it| {
+                [(&it.stable_pool, &it.settings.pool), (&it.settings.pool, &it.stable_pool)]
+            })
+            .collect();
         for pool in config.pools.iter() {
+            let substitute = substitutes.get(&pool.name).copied();
             for service in &pool.spec.services {
                 let Some(source) = sources.get(&service.source) else { continue };
                 let (key, feed) = (
@@ -215,7 +225,15 @@ impl Task {
                 let is_udp = servers.any(|it| it.pool == pool.name && it.protocol == Protocol::Udp);
                 self.entries.insert(
                     key,
-                    Entry { service: service.clone(), feed, members, held, is_udp, is_new: true },
+                    Entry {
+                        service: service.clone(),
+                        feed,
+                        members,
+                        held,
+                        substitute: substitute.cloned(),
+                        is_udp,
+                        is_new: true,
+                    },
                 );
             }
         }
@@ -249,7 +267,9 @@ impl Task {
             members.held.clone_from(&entry.held);
             members.is_udp = entry.is_udp;
             let of_pool = &healthy[healthy.partition_point(|it| it.0 < key.0)..];
-            members.has_others = of_pool.iter().take(2).any(|it| it.0 == key.0 && it != key);
+            let is_healthy = |pool: &String| healthy.binary_search_by(|it| it.0.cmp(pool)).is_ok();
+            members.has_others = of_pool.iter().take(2).any(|it| it.0 == key.0 && it != key)
+                || entry.substitute.as_ref().is_some_and(is_healthy);
             let listing = result.as_deref().ok();
             if let Some(listing) = listing
                 && (std::mem::take(&mut entry.is_new) || *is_changed)

@@ -240,6 +240,7 @@ impl Entry {
             condition,
             weight,
             location,
+            ips: Vec::new(),
             port: Some(service.port),
         }
     }

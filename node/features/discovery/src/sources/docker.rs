@@ -16,8 +16,10 @@ use super::{Outlet, QUERY_PAUSE, RETRY_PAUSE};
 use crate::listing::Listing;
 
 mod container;
+mod kept;
 
 use container::Container;
+use kept::Kept;
 
 /// The longest time between two lists. This finds an engine that hangs.
 const LIST_INTERVAL: Duration = Duration::from_secs(5);
@@ -51,10 +53,16 @@ pub(super) async fn watch(
         }
     };
     let list = async {
-        let (mut names, mut follows_event) = (BTreeMap::new(), false);
+        let (mut names, mut kept, mut follows_event) = (BTreeMap::new(), Kept::default(), false);
         loop {
             let result = list(endpoint, source, &events, &mut names).await;
-            let stopped = if result.is_ok() { BTreeSet::new() } else { events.stopping_of(&names) };
+            let mut stopped = BTreeSet::new();
+            if let Ok(listing) = &result {
+                kept = Kept::of(listing);
+            } else {
+                stopped.extend(kept.probe().await);
+                stopped.extend(events.stopping_of(&names));
+            }
             // Docker sends some events before its list shows the change, so each is followed by a second list.
             let pause = if result.is_ok() && !follows_event { LIST_INTERVAL } else { RETRY_PAUSE };
             outlet.stopped.send_replace(stopped);
@@ -92,8 +100,13 @@ async fn list(
     for container in &all {
         let is_fit = !stopping.contains_key(&container.id)
             && unhealthy.iter().all(|it| it.id != container.id);
-        let location = container.network_owner(&all).location(&source.spec, host);
-        container.add_to(&mut listing, source, location, is_fit);
+        let owner = container.network_owner(&all);
+        container.add_to(
+            &mut listing,
+            source,
+            (owner.location(&source.spec, host), owner.ips()),
+            is_fit,
+        );
     }
     *names = all.iter().map(|it| (it.id.clone(), it.instance_name())).collect();
     Ok(listing)

@@ -67,7 +67,7 @@ impl Container {
         &self,
         listing: &mut Listing,
         source: &Resource<DiscoverySourceSpec>,
-        location: Location,
+        (location, ips): (Location, Vec<IpAddr>),
         is_fit: bool,
     ) {
         let service: String = self.label("ballast.service").chars().take(ENTRY_MAX_CHARS).collect();
@@ -96,6 +96,7 @@ impl Container {
             },
             weight: 1,
             location,
+            ips,
             port: match self.label("ballast.port") {
                 "" => exposed.first().copied().filter(|_| exposed.len() == 1),
                 label => label.parse().ok(),
@@ -127,6 +128,12 @@ impl Container {
         let entries =
             value.split(|it: char| it == ',' || it.is_whitespace()).filter(|it| !it.is_empty());
         entries.map(|it| it.chars().take(ENTRY_MAX_CHARS).collect())
+    }
+
+    /// Its addresses on all its networks.
+    pub(super) fn ips(&self) -> Vec<IpAddr> {
+        let networks = self.network_settings.iter().flat_map(|it| &it.all).flatten();
+        networks.flat_map(|(_, it)| [&it.ipv4, &it.ipv6]).filter_map(|it| it.parse().ok()).collect()
     }
 
     /// `host` is the address of the engine's machine.
@@ -198,7 +205,7 @@ mod tests {
         container.add_to(
             &mut listing,
             source,
-            container.location(&source.spec, [10, 0, 0, 9].into()),
+            (container.location(&source.spec, [10, 0, 0, 9].into()), container.ips()),
             true,
         );
         listing.instances[0]

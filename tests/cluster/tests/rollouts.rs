@@ -472,6 +472,31 @@ async fn a_checked_commit_confirms_itself_or_is_rolled_back_with_the_evidence() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_check_counts_the_requests_that_clients_give_up_on() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let mut shop =
+        Shop::start(Cluster::one_node(&lab).await?, |it| it.service_ms = 600_000.0).await?;
+    let route = json!({ "name": "slow", "when": { "cookie": { "name": "slow" } }, "action": { "pool": "v2" } });
+    shop.file["sites"][0]["spec"]["routes"] = json!([route]);
+    let (client, mut options) = (shop.cluster.client(), ballast_client::ApplyOptions::default());
+    (options.confirm_within_ms, options.write.auto_confirm) = (Some(600_000), true);
+    client.apply_with(&shop.file, &options).await?;
+    let give_up = || tokio::time::timeout(Duration::from_secs(3), shop.get("slow=1"));
+    wait_for("the rollback", LIMIT, async || {
+        let _failed =
+            tokio::join!(give_up(), give_up(), give_up(), give_up(), shop.expect("a=b", "v1"));
+        client.unconfirmed().await.is_ok_and(|it| it.is_empty())
+    })
+    .await?;
+    let problems = client.status().await?.problems;
+    ensure!(
+        problems.iter().any(|it| it.contains("more requests to sites/shop failed")),
+        "{problems:?}"
+    );
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_check_rolls_back_a_quiet_route_whose_requests_all_fail() -> Result<()> {
     let lab = Lab::loopback()?;
     let mut shop =

@@ -328,7 +328,8 @@ impl VirtualServerCounters {
         Outcomes::new(without + with, without)
     }
 
-    fn outcomes(&self) -> Outcomes {
+    /// The outcomes of its requests and connections.
+    pub fn outcomes(&self) -> Outcomes {
         OutcomeCounters::sum(self.shards.iter().map(|shard| &shard.outcomes))
     }
 

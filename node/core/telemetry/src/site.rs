@@ -144,7 +144,8 @@ impl SiteCounters {
         self.shards.iter().filter_map(|shard| shard.get().map(Box::as_ref))
     }
 
-    fn outcomes(&self) -> Outcomes {
+    /// The outcomes of its requests.
+    pub fn outcomes(&self) -> Outcomes {
         OutcomeCounters::sum(self.used_shards().map(|shard| &shard.outcomes))
     }
 }

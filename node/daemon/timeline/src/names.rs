@@ -18,7 +18,8 @@ pub const RECEIVED_BYTES: &str = "received_bytes";
 pub const SENT_BYTES: &str = "sent_bytes";
 /// Requests and connections sent to a member.
 pub const REQUESTS: &str = "requests";
-/// The requests and connections that failed because of the member.
+/// The requests and connections that failed because of the member. For a site or virtual server, those that failed through
+/// no fault of the client.
 pub const FAILED: &str = "failed";
 
 /// Members.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use ballast_balance::Pool;
 use ballast_filters::CacheResult;
-use ballast_model::status::KernelVirtualServer;
+use ballast_model::status::{KernelVirtualServer, Outcomes};
 use ballast_telemetry::histogram::{BUCKET_COUNT, upper_bound_us};
 use ballast_telemetry::{FailureReason, Histogram, PoolCounters, VirtualServerTotals};
 use ballast_timeline::{Field, Reading, Series, names};
@@ -82,7 +82,10 @@ impl Traffic {
             if let Some(forwarded) = kernel.get(server.name()) {
                 add_forwarded(&mut counted, forwarded);
             }
-            totals.begin().add_virtual_server(&counted, &self.filters.cache.results(server.name()));
+            totals.begin().add_virtual_server(
+                (&counted, server.outcomes()),
+                &self.filters.cache.results(server.name()),
+            );
             take(Reading {
                 series: Series::virtual_server(server.name()),
                 part_of: Some((all, if is_http { Field::MAX } else { LATENCY })),
@@ -92,7 +95,9 @@ impl Traffic {
         }
         for site in self.records.counters.used_sites() {
             let key = ballast_model::spec::site::key(site.name());
-            totals.begin().add_site(&site.totals(), &self.filters.cache.results(&key));
+            totals
+                .begin()
+                .add_site((&site.totals(), site.outcomes()), &self.filters.cache.results(&key));
             // Their requests are in the total of their virtual servers already.
             let series = Series::virtual_server(&key);
             take(Reading { series, part_of: None, levels: &[], totals: &totals.0 });
@@ -174,19 +179,29 @@ impl Totals {
         self.add(first, times.buckets.into_iter().chain([times.sum_us]));
     }
 
-    fn add_virtual_server(&mut self, counted: &VirtualServerTotals, cache_results: &[u64]) {
+    fn add_virtual_server(
+        &mut self,
+        (counted, outcomes): (&VirtualServerTotals, Outcomes),
+        cache_results: &[u64],
+    ) {
         self.add(CONNECTIONS_OPENED, [counted.connections_total]);
         self.add(RECEIVED_BYTES, [counted.received_bytes_total]);
         self.add(SENT_BYTES, [counted.sent_bytes_total]);
+        self.add(FAILED, [outcomes.failed_count]);
         self.add(RESPONSES, counted.responses.into_iter().chain([counted.unanswered_total]));
         self.add(CACHE, cache_results.iter().copied());
         self.add(FAILURES, counted.failures);
         self.add_times(LATENCY, &counted.latency);
     }
 
-    fn add_site(&mut self, counted: &ballast_telemetry::site::SiteTotals, cache_results: &[u64]) {
+    fn add_site(
+        &mut self,
+        (counted, outcomes): (&ballast_telemetry::site::SiteTotals, Outcomes),
+        cache_results: &[u64],
+    ) {
         self.add(RECEIVED_BYTES, [counted.received_bytes_total]);
         self.add(SENT_BYTES, [counted.sent_bytes_total]);
+        self.add(FAILED, [outcomes.failed_count]);
         self.add(RESPONSES, counted.responses);
         self.add(CACHE, cache_results.iter().copied());
         self.add(FAILURES, counted.failures.iter().copied());
@@ -234,7 +249,10 @@ mod tests {
         counters.shard(1).request(503, 70_000_000);
         counters.shard(1).failure(FailureReason::NoMember);
         let mut totals = Totals::default();
-        totals.begin().add_virtual_server(&counters.totals_without_phases(), &[3, 0, 0, 1]);
+        totals.begin().add_virtual_server(
+            (&counters.totals_without_phases(), counters.outcomes()),
+            &[3, 0, 0, 1],
+        );
         let names = field_names();
         let told = totals.0.iter();
         let told = told.map(|(field, value)| (names[usize::from(*field)].as_str(), *value));

@@ -72,16 +72,19 @@ pub(crate) enum Verdict {
 /// good start would hide that it has begun to fail.
 ///
 /// The stable pool's `incidents` are left out, or they would excuse a bad canary. If they make up most of the step, they are
-/// that pool's normal state.
+/// that pool's normal state, unless the rest of the step speaks against the canary.
 pub(crate) fn decide_step(
     settings: &RolloutSettings,
     [whole, recent, incidents]: [&Sample; 3],
 ) -> (Verdict, Sample) {
-    let mut whole = *whole;
-    if incidents.canary.request_count < whole.canary.request_count / 2 {
-        whole.stable = whole.stable.combine(&incidents.stable, u64::saturating_sub);
-        whole.canary = whole.canary.combine(&incidents.canary, u64::saturating_sub);
-    }
+    let [stable, canary] = [(whole.stable, incidents.stable), (whole.canary, incidents.canary)]
+        .map(|(all, part)| all.combine(&part, u64::saturating_sub));
+    let rest = Sample { stable, canary, ..*whole };
+    let limits =
+        (settings.max_error_increase_percent / 100.0, settings.max_latency_increase_percent);
+    let is_normal =
+        canary.request_count < incidents.canary.request_count && !rest.is_worse(limits, PASS_Z);
+    let whole = if is_normal { *whole } else { rest };
     match (decide(settings, &whole), decide(settings, recent)) {
         (Verdict::Pass | Verdict::Wait, failed @ (Verdict::TooManyErrors | Verdict::TooSlow)) => {
             (failed, *recent)
@@ -94,15 +97,16 @@ pub(crate) fn decide(settings: &RolloutSettings, sample: &Sample) -> Verdict {
     let (error_limit, step_s) =
         (settings.max_error_increase_percent / 100.0, u64::from(settings.step_s));
     let levels = sample.levels(error_limit);
-    if levels.iter().any(|(sample, limit)| sample.exceeds(*limit)) {
+    if levels.iter().any(|(sample, limit)| sample.exceeds(*limit, FAIL_Z)) {
         return Verdict::TooManyErrors;
     }
     if sample.canary.served_count().min(sample.stable.served_count()) < SERVED_MIN_COUNT {
         return Verdict::Wait;
     }
     let (excess_us, error_us) = sample.time_excess(settings.max_latency_increase_percent);
-    // A pool that fails many of its requests is often fast, so its response time is no yardstick.
-    let is_repair = levels[1].0.error_increase(FAIL_Z).1 < -REFUSAL_LIMIT;
+    // A pool that fails or redirects many of its requests is often fast, so its response time is no yardstick.
+    let is_repair = levels[1].0.error_increase(FAIL_Z).1 < -REFUSAL_LIMIT
+        || levels[2].0.error_increase(FAIL_Z).1 < -REDIRECT_LIMIT;
     if !is_repair && sample.duration_s >= WARM_UP_S.min(step_s) && excess_us > FAIL_Z * error_us {
         return Verdict::TooSlow;
     }
@@ -122,12 +126,16 @@ impl Sample {
     /// Adds `slice` if the stable pool was clearly worse than the canary during it.
     pub(crate) fn add_if_incident(&mut self, slice: &Self) {
         let swapped = Self { stable: slice.canary, canary: slice.stable, ..*slice };
-        let (excess_us, error_us) = swapped.time_excess(INCIDENT_LIMITS.1);
-        let is_slow = slice.canary.served_count() > 0 && excess_us > FAIL_Z * error_us;
-        if is_slow || swapped.levels(INCIDENT_LIMITS.0).iter().any(|(it, limit)| it.exceeds(*limit))
-        {
+        if swapped.is_worse(INCIDENT_LIMITS, FAIL_Z) {
             self.add(slice);
         }
+    }
+
+    /// Whether the canary is `z` standard errors above the limit for errors, or above that for its response time.
+    fn is_worse(&self, (error_limit, latency_percent): (f64, u32), z: f64) -> bool {
+        let (excess_us, error_us) = self.time_excess(latency_percent);
+        self.stable.served_count() > 0 && excess_us > z * error_us
+            || self.levels(error_limit).iter().any(|(it, limit)| it.exceeds(*limit, z))
     }
 
     /// Whether so many of the canary's requests still wait for a response that they could fail it. A request that hangs
@@ -146,7 +154,8 @@ impl Sample {
 
     /// The evidence. It counts 4xx or 3xx responses as errors if the canary has clearly too many of them.
     pub(crate) fn comparison(&self) -> PoolComparison {
-        let exceeded = self.levels(0.0).into_iter().skip(1).find(|(it, limit)| it.exceeds(*limit));
+        let exceeded =
+            self.levels(0.0).into_iter().skip(1).find(|(it, limit)| it.exceeds(*limit, FAIL_Z));
         let Self { duration_s, stable, canary } = exceeded.map_or(*self, |it| it.0);
         let mut comparison = PoolComparison::default();
         comparison.duration_s = duration_s;
@@ -169,9 +178,9 @@ impl Sample {
         ]
     }
 
-    /// Whether the canary's error rate is clearly more than `limit` above the stable pool's.
-    fn exceeds(&self, limit: f64) -> bool {
-        self.canary.error_count >= ERROR_MIN_COUNT && self.error_increase(FAIL_Z).0 > limit
+    /// Whether the canary's error rate is more than `limit` above the stable pool's, by `z` standard errors.
+    fn exceeds(&self, limit: f64, z: f64) -> bool {
+        self.canary.error_count >= ERROR_MIN_COUNT && self.error_increase(z).0 > limit
     }
 
     /// The interval of the canary's error rate minus the stable pool's (Newcombe 1998, method 10).

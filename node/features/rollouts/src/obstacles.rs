@@ -14,7 +14,7 @@ use crate::analysis::Sample;
 use crate::windows::{is_abandoned, waiting_count};
 
 /// A member counts as failing after this many failed requests in a row.
-const FAILURE_MIN_COUNT: u64 = 3;
+pub(crate) const FAILURE_MIN_COUNT: u64 = 3;
 /// Members that replace others must have served this many requests.
 const TRIED_MIN_COUNT: u64 = 30;
 
@@ -49,12 +49,25 @@ pub(crate) async fn find(
             let mut failing = status.discovery.iter().filter(|it| !it.is_connected);
             failing.any(|source| pool.spec.services.iter().any(|it| it.source == source.name))
         };
-        // With a wrong URL, token or tag, a pool lives on the members that it had before.
-        if nodes().any(|it| has_failed(it) || is_abandoned(&pool.name, &pool.spec, &it.discovery)) {
+        let before = earlier.as_ref().unwrap_or(config).pools.get(&pool.name);
+        let adds_nothing = |status: &NodeStatus| {
+            let services = status.discovery.iter().flat_map(|it| &it.services);
+            services.filter(|it| it.pool == pool.name && it.is_empty).any(|empty| {
+                before
+                    .into_iter()
+                    .flat_map(|it| &it.spec.services)
+                    .all(|it| it.key() != empty.service)
+            })
+        };
+        // With a wrong URL, token, name or tag, a pool lives on its other services, or on the members that it had before.
+        let is_needed = needed.iter().any(|it| it.1 == pool.name);
+        let is_stale =
+            |it: &NodeStatus| is_needed && is_abandoned(&pool.name, &pool.spec, &it.discovery);
+        if nodes().any(|it| has_failed(it) || adds_nothing(it) || is_stale(it)) {
             return Some(CheckFailure::Discovery);
         }
         let is_down = nodes().any(|it| is_down_or_failing(&pool.name, it));
-        if is_down && needed.iter().any(|it| it.1 == pool.name) {
+        if is_down && is_needed {
             return Some(CheckFailure::Unavailable);
         }
         if is_untried(&pool.name, &nodes()) {

@@ -211,8 +211,9 @@ fn add_up(columns: &Columns, is_http: bool, has_step: impl Fn(usize) -> bool) ->
     }
     let responses =
         |classes: &[&str]| classes.iter().map(|it| of(names::RESPONSES, it)).sum::<u64>();
-    let (success_count, error_count) =
-        (responses(&["1xx", "2xx", "3xx"]), responses(&["5xx", "none"]));
+    // Some failures have no 5xx status: gRPC errors, responses that were cut short, and requests that clients gave up on.
+    let error_count = responses(&["5xx", "none"]).max(sum(names::FAILED));
+    let success_count = responses(&["1xx", "2xx", "3xx"]);
     let longest_us = (0..BUCKET_COUNT).filter_map(upper_bound_us).max().unwrap_or_default();
     let counts = Counts {
         request_count: success_count + error_count + responses(&["4xx"]),

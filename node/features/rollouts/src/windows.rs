@@ -22,6 +22,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::analysis::{Counts, RECENT_S, SLICE_S, Sample};
+use crate::obstacles::FAILURE_MIN_COUNT;
 use crate::{Rollouts, Site, Sources, Traffic, rollouts};
 
 /// Path below `/peer/v1/`.
@@ -145,11 +146,18 @@ impl Windows {
             recent: now.since(&recent[0]),
             incidents,
             is_ready,
-            is_down: !is_ready && serves(stable),
-            is_stable_down: is_ready && !serves(stable),
+            is_down: !is_ready && serves(stable) && !self.is_failing(stable),
+            is_stable_down: serves(canary) && !serves(stable),
             waiting_counts: [stable, canary]
                 .map(|it| self.members(it).iter().map(waiting_count).sum()),
         })
+    }
+
+    /// Whether every enabled member has failed its last few requests.
+    fn is_failing(&self, pool: &str) -> bool {
+        let mut enabled =
+            self.members(pool).into_iter().filter(|it| it.admin_state == AdminState::Enabled);
+        enabled.all(|it| it.failures_in_row >= FAILURE_MIN_COUNT)
     }
 
     fn mark(&self, pools: &[String; 2]) -> Mark {

@@ -139,7 +139,6 @@ fn a_paused_canary_that_begins_to_fail_is_rolled_back_within_two_minutes() {
 #[test]
 fn an_incident_in_the_stable_pool_does_not_excuse_a_bad_canary_or_harm_a_good_one() {
     let mut settings = RolloutSettings::new("canary");
-    settings.step_s = 40;
     let (failing, stalled) =
         (Service { error_rate: 1.0, ..STEADY }, Service { median_us: 3e6, ..STEADY });
     let cases = [
@@ -148,10 +147,14 @@ fn an_incident_in_the_stable_pool_does_not_excuse_a_bad_canary_or_harm_a_good_on
         (failing, STEADY, Verdict::Pass),
         (stalled, STEADY, Verdict::Pass),
     ];
-    for (seed, (incident, canary, expected)) in (0..200).zip(cases.into_iter().cycle()) {
+    // The second incident lasts for most of the step.
+    let cases = [(3..8, 40), (0..60, 100)].map(|period| cases.map(|it| (period.clone(), it)));
+    let cases = cases.as_flattened().iter().cloned().cycle();
+    for (seed, ((period, step_s), (incident, canary, expected))) in (0..400).zip(cases) {
+        settings.step_s = step_s;
         let (mut step, mut random) = (Step::default(), StdRng::seed_from_u64(seed));
         let mut verdicts = (0..RUN_MAX_S).map(|second| {
-            let stable = if (3..8).contains(&second) { incident } else { STEADY };
+            let stable = if period.contains(&second) { incident } else { STEADY };
             step.second(&settings, [stable, canary], (45, 50), &mut random)
         });
         assert_eq!(verdicts.find(|it| *it != Verdict::Wait), Some(expected), "seed {seed}");
@@ -199,6 +202,20 @@ fn a_canary_may_be_slower_than_a_pool_that_fails_fast() {
     let stable = Service { error_rate: 0.5, ..STEADY };
     let canary = Service { median_us: 7.0 * STEADY.median_us, ..STEADY };
     assert_eq!(roll_out(stable, canary, 100, 1), Verdict::Pass);
+}
+
+#[test]
+fn a_canary_may_be_slower_than_a_pool_that_only_redirects() {
+    let (mut sample, mut random) =
+        (Sample { duration_s: 3_600, ..Sample::default() }, StdRng::seed_from_u64(1));
+    for _ in 0..1_000 {
+        STEADY.serve(&mut sample.stable, &mut random);
+        Service { median_us: 7.0 * STEADY.median_us, ..STEADY }
+            .serve(&mut sample.canary, &mut random);
+    }
+    assert_eq!(decide(&RolloutSettings::new("canary"), &sample), Verdict::TooSlow);
+    sample.stable.redirect_count = 1_000;
+    assert_eq!(decide(&RolloutSettings::new("canary"), &sample), Verdict::Pass);
 }
 
 #[test]

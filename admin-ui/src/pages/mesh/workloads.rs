@@ -105,7 +105,7 @@ fn row(page: Page, workload: Memo<WorkloadStatus>) -> AnyView {
         <tr>
             <th scope="row"><span class="quiet">{service} " / "</span><span class="row-name">{name}</span></th>
             <td><div class="badges">{state}</div><p class=move || workload.with(reason_class)>{move || workload.with(reason)}</p></td>
-            {cell(workload, "", |it| it.pool.clone())}
+            {cell(workload, "", pools)}
             {cell(workload, "nowrap", |it| it.address.map(|it| it.to_string()))}
             {cell(workload, "", |it| it.node.clone())}
             {cell(workload, "nowrap", move |it| Some(expiry(page, it.certificate_expires_at_ms?)))}
@@ -113,6 +113,13 @@ fn row(page: Page, workload: Memo<WorkloadStatus>) -> AnyView {
         </tr>
     }
     .into_any()
+}
+
+/// Its pool, and the further ports that it serves.
+fn pools(workload: &WorkloadStatus) -> Option<String> {
+    let ports = workload.ports.iter().map(|port| say!("port {port}", port));
+    let all: Vec<_> = workload.pool.iter().cloned().chain(ports).collect();
+    (!all.is_empty()).then(|| all.join(", "))
 }
 
 /// Old processes and a replica's role are not faults.
@@ -163,7 +170,7 @@ fn buttons(page: Page, workload: Memo<WorkloadStatus>) -> AnyView {
     };
     // A workload without a pool receives no calls, so there is nothing to drain.
     let is_drained = Memo::new(move |_| {
-        let (drained, has_pool) = workload.with(|it| (it.drained, it.pool.is_some()));
+        let (drained, has_pool) = workload.with(|it| (it.drained, pools(it).is_some()));
         (may(Role::Operator) && (drained || has_pool)).then_some(drained)
     });
     let drain = move || {

@@ -241,8 +241,12 @@ impl MeshChange {
 
     /// The first log format that has it.
     pub(crate) fn since(&self) -> u32 {
-        let is_new =
-            |it: &Registration| it.standby || !it.ports.is_empty() || it.ca_generation.is_some();
+        let is_new = |it: &Registration| {
+            it.standby
+                || !it.ports.is_empty()
+                || !it.failing_pools.is_empty()
+                || it.ca_generation.is_some()
+        };
         let is_new = match self {
             Self::CreateToken { token, .. } => token.ca_fingerprint.is_some(),
             Self::Enroll { drained, .. } => *drained,

@@ -16,7 +16,7 @@ use ballast_model::backup::{
     Backup, BackupError, BackupFile, BackupLock, BackupOrigin, BackupReport, NodeBackups,
     RestoreChoice, resource_named,
 };
-use ballast_model::mesh::{MeshChange, MeshRegistry};
+use ballast_model::mesh::{MeshChange, MeshRegistry, WorkloadState};
 use ballast_model::plan::PlanAction;
 use ballast_model::{
     Command, CommandBody, FieldErrors, Kind, Message, Outcome, PlanOptions, Role, Snapshot,
@@ -278,7 +278,7 @@ async fn restore(call: &Call) -> Answer {
     let rules = account_rules::decide(&backup, &choice, snapshot.state.cluster.second_factor_role);
     let is_whole = choice.only.is_empty();
     let is_same_cluster = backup.cluster_uid == snapshot.state.cluster.uid;
-    let saved = Some(std::mem::take(&mut backup.mesh)).filter(|it| is_whole && !it.is_empty());
+    let saved = Some(take_mesh(&mut backup)?).filter(|it| !it.is_empty());
     let (mesh_changes, mesh_note) =
         saved.map(|it| restore_mesh(&snapshot.state.mesh, it)).unwrap_or_default();
     let (keys, now) = (call.app.store.keys().clone(), Arc::clone(&snapshot));
@@ -403,6 +403,28 @@ fn check_unchanged(call: &Call, snapshot: &Snapshot) -> Answer<()> {
 fn unusable(error: &BackupError) -> Failure {
     let detail = message!("restore.unusable", "the file {reason}", reason = error.message());
     Failure::new(422, "backup_unusable", "Cannot restore the backup", detail)
+}
+
+/// The backup's workloads and tokens, without those of services that were not selected. Clients select resources before
+/// they send a backup.
+fn take_mesh(backup: &mut Backup) -> Answer<MeshRegistry> {
+    let mut saved = std::mem::take(&mut backup.mesh);
+    if saved.is_empty() {
+        return Ok(saved);
+    }
+    let names = backup.names().map_err(|error| unusable(&error))?.into_iter();
+    let services: BTreeSet<_> =
+        names.filter(|it| it.kind == Kind::MeshService).map(|it| it.name).collect();
+    // A whole backup also has the workloads of deleted services, which must stay revoked.
+    if saved
+        .workloads
+        .values()
+        .any(|it| it.state() != WorkloadState::Revoked && !services.contains(&it.service))
+    {
+        saved.workloads.retain(|_, it| services.contains(&it.service));
+    }
+    saved.tokens.retain(|_, it| services.contains(&it.service));
+    Ok(saved)
 }
 
 /// The changes that restore the mesh's registry, and a note about their effect.

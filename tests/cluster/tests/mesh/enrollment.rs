@@ -100,6 +100,13 @@ async fn workloads_and_revocations_survive_a_restore_into_a_new_cluster() -> Res
 
     let lab = Lab::loopback()?;
     shop.cluster = Cluster::one_node(&lab).await?;
+    shop.cluster.use_node(0).await?;
+    let part = ["restore", &older, "--passphrase-file", &passphrase, "--only", "pools", "--yes"];
+    let printed = shop.cluster.ctl().run(part).await?;
+    ensure!(
+        !printed.contains("mesh workloads"),
+        "workloads come only with their service: {printed}"
+    );
     // The second restore must bring the revocation, although the cluster has workloads by then.
     for file in [&older, &file] {
         shop.cluster.use_node(0).await?;

@@ -69,7 +69,7 @@ fn monitor(name: &str, expect: &str, role_check: bool) -> Value {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_replica_serves_its_further_port_and_is_no_problem() -> Result<()> {
-    let feed = Feed::start().await?;
+    let mut feed = Feed::start().await?;
     let file = json!({
         "monitors": [monitor("role", "orders-1", true), monitor("works", "HTTP/1", false)],
         "pools": [{ "name": "orders", "spec": { "monitors": ["role", "works"] } }],
@@ -83,6 +83,14 @@ async fn a_replica_serves_its_further_port_and_is_no_problem() -> Result<()> {
             .any(|it| it.has_other_role && it.pool.is_none() && it.ports == ["feed"])
     })
     .await?;
+    let logged_bytes = feed.sidecar.log().len();
+    feed.sidecar.upgrade(LIMIT).await?;
+    let new_log = || feed.sidecar.log().split_off(logged_bytes);
+    wait_for("the new process to report", LIMIT, async || {
+        new_log().contains("workload is healthy")
+    })
+    .await?;
+    ensure!(!new_log().contains("workload is unhealthy"), "{}", new_log());
     connect_to_db(feed.address).await?;
     let explained =
         feed.shop.cluster.ctl().run(["mesh", "explain", "orders", "--from", "web"]).await?;

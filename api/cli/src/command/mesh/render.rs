@@ -107,6 +107,8 @@ pub(super) fn workloads(workloads: &[WorkloadStatus]) -> Table {
     ]);
     for workload in workloads {
         let or_dash = |text: Option<String>| Field::from(text.unwrap_or("-".to_owned()));
+        let ports = workload.ports.iter().map(|it| format!("port {it}"));
+        let pools: Vec<_> = workload.pool.iter().cloned().chain(ports).collect();
         let is_replica = workload.has_other_role && workload.state == WorkloadState::Unhealthy;
         let state = &format!(
             "{}{}",
@@ -116,7 +118,7 @@ pub(super) fn workloads(workloads: &[WorkloadStatus]) -> Table {
         table.row(vec![
             workload.service.as_str().into(),
             workload.name.as_str().into(),
-            or_dash(workload.pool.clone()),
+            or_dash(Some(pools.join(", ")).filter(|it| !it.is_empty())),
             or_dash(workload.address.map(|it| it.to_string())),
             match workload.state {
                 _ if workload.drained => Field::toned(format!("{state}, drained"), Tone::Between),

@@ -86,7 +86,11 @@ pub(crate) fn check_deletions(before: &ballast_model::State, after: &Config) -> 
     let mut running = before.mesh.workloads.values().filter(|it| it.state().is_running());
     let is_gone =
         |name: &str| after.mesh_services.get(name).is_none_or(|it| it.spec.port_of.is_some());
-    let Some(workload) = running.find(|it| is_gone(&it.service)) else { return Ok(()) };
+    let Some(workload) = running
+        .find(|it| is_gone(&it.service) && before.config.mesh_services.get(&it.service).is_some())
+    else {
+        return Ok(());
+    };
     let detail = message!(
         "mesh.service_has_workloads",
         "{service} cannot be deleted or become a port while its workload {workload} is running; stop or revoke its workloads first",

@@ -32,6 +32,9 @@ const PAUSE_MS: std::ops::Range<u64> = 250..1_500;
 const STALE_LIMIT: Duration = Duration::from_secs(3);
 /// How long the session with a node that has no quorum waits to learn whether another node accepts connections.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a sidecar keeps its configuration after it has found a cluster that was restored. The members in a backup are
+/// out of date until their own sidecars have connected too.
+const RESTORE_TIME: Duration = Duration::from_secs(5);
 /// Shortest time between two renewals, in case this machine's clock is far ahead.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
 /// How often failures to connect are logged while they continue.
@@ -184,6 +187,7 @@ async fn attend(
         alternatives: servers.iter().copied().filter(|it| *it != server).collect(),
         pending,
         is_behind: false,
+        kept_until: now,
         in_sync_at: now,
         next_renewal: now,
         new_key_pem: None,
@@ -201,6 +205,8 @@ struct Session<'a> {
     pending: Received,
     /// Whether the node's configuration is older than the sidecar's.
     is_behind: bool,
+    /// Until when nothing that it receives takes effect.
+    kept_until: Instant,
     in_sync_at: Instant,
     next_renewal: Instant,
     /// The key for the certificate that has been requested.
@@ -266,6 +272,9 @@ impl Session<'_> {
         match message {
             FromNode::Welcome { is_current, index } => {
                 self.is_behind = !is_current && index < self.pending.index;
+                if is_current && index < self.pending.index {
+                    self.kept_until = Instant::now() + RESTORE_TIME;
+                }
                 tracing::info!(%server, "connected to the cluster");
             }
             FromNode::Refused(refusal, reason) => return Err(Refused(refusal, reason).into()),
@@ -319,6 +328,9 @@ impl Session<'_> {
     }
 
     async fn publish(&mut self, index: u64) {
+        if Instant::now() < self.kept_until {
+            return;
+        }
         self.pending.is_stored = false;
         if *self.sidecar.received.borrow() == self.pending {
             return;

@@ -165,7 +165,19 @@ impl Proxy {
             self.prober.inherit(members);
             self.prober.first_round_done().wait_for(|is_done| *is_done).await.map(drop)
         };
-        let _late = timeout(HEALTH_LIMIT, knows_health).await;
+        // An inherited result does not show that a replica works, so its further ports would be down until its first check.
+        let is_unchecked = |now: &MemberStatus| {
+            now.health == Health::Down
+                && !now.is_standby()
+                && members.iter().any(|it| it.pool == now.pool && it.is_standby())
+        };
+        let knows_roles = async {
+            let _stopped = knows_health.await;
+            while self.members().iter().any(is_unchecked) {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        };
+        let _late = timeout(HEALTH_LIMIT, knows_roles).await;
         self.plane.inherit(HandoverSockets { open: listeners, kept: Vec::new() }).await;
         for transport in [Transport::Tcp, Transport::Udp] {
             self.plane.open(transport).await;

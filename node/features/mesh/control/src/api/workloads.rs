@@ -61,8 +61,11 @@ pub(super) fn statuses(
             let is_failing =
                 fault.is_some() || own.is_some_and(|it| it.state == Some(WorkloadState::Unhealthy));
             let is_waiting = !has_quorum
-                && workload.state() != WorkloadState::Healthy
-                && own.is_some_and(|it| it.state == Some(WorkloadState::Healthy));
+                && own.is_some_and(|it| {
+                    it.state == Some(WorkloadState::Healthy)
+                        && (workload.state() != WorkloadState::Healthy
+                            || !registration.failing_pools.is_subset(&it.failing_pools))
+                });
             let ejected = workload.memberships(&state.config).find_map(|it| {
                 let callers = ejections.get(&(it.pool, &workload.name))?;
                 let callers: Vec<_> = callers.iter().copied().take(CALLER_MAX_COUNT).collect();

@@ -221,7 +221,7 @@ impl Session<'_> {
                     for (id, service) in report.calling.iter().filter(|it| is_known(it.1)) {
                         match snapshot.state.mesh.workloads.get(id).map(|it| it.state()) {
                             Some(WorkloadState::Offline) => {
-                                _ = observed.offline_callers.insert(id.clone(), Instant::now())
+                                observed.offline_callers.insert(id.clone(), Instant::now());
                             }
                             Some(_) => {}
                             None => observed.unknown.note(UnknownWorkload {

@@ -98,16 +98,18 @@ def act(module: AnsibleModule, api: Client) -> dict[str, Any]:
     if wanted != "rotated":
         changed = bool(status.get("ca_rotation"))
     elif certificate:
-        # The file may have the issuers after the CA.
-        changed = not status["ca_pem"] or not "".join(certificate.split()).startswith("".join(status["ca_pem"].split()))
+        # The file may also have the CA's issuers. The server picks the CA by its key, so check mode can only estimate.
+        is_in_file = bool(status["ca_pem"]) and "".join(status["ca_pem"].split()) in "".join(certificate.split())
+        changed = not is_in_file
     else:
         changed = not status.get("ca_rotation")
     if module.check_mode:
         return result(status, changed)
-    if changed:
+    if changed or (wanted == "rotated" and not status.get("ca_rotation")):
         query = {"note": parameters["note"], "force": parameters["force"] if wanted == "finished" else None}
         given = {key: parameters[key] for key in ("certificate_pem", "private_key_pem") if parameters[key]}
         api.send("POST", ("mesh", "ca", ACTIONS[wanted]), query=query, body=given if wanted == "rotated" else None)
+        changed = changed or api.get("mesh")["ca_fingerprint"] != status["ca_fingerprint"]
 
     def waiting() -> str:
         rotation = api.get("mesh").get("ca_rotation")

@@ -155,8 +155,11 @@ impl Traffic {
             inheritance,
         )
         .context("cannot start the data plane threads")?;
-        let discovery =
-            Arc::new(ballastd_discovery::Watcher::start(keys.clone(), &config.state_dir));
+        let discovery = Arc::new(ballastd_discovery::Watcher::start(
+            keys.clone(),
+            &config.state_dir,
+            is_successor,
+        ));
         // The first configuration is then compiled with the members that the previous process has stored.
         let discovered = Arc::clone(&discovery.members().borrow());
         plane.observe(ballast_balance::Observed { discovered, ..Default::default() });

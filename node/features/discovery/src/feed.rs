@@ -5,6 +5,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use ballast_balance::DiscoveredMember;
 use ballast_raft_store::ClusterKey;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
@@ -44,10 +45,10 @@ pub(crate) struct Feed {
 }
 
 impl Feed {
-    /// Starts to watch `query`. Each result notifies `wake`.
+    /// Starts to watch `query`, whose `members` are in use already. Each result notifies `wake`.
     pub(crate) fn start(
         source: &Source,
-        query: &Query,
+        (query, members): (&Query, Vec<DiscoveredMember>),
         keys: &ClusterKey,
         wake: &Arc<Notify>,
     ) -> Self {
@@ -55,7 +56,7 @@ impl Feed {
         let outlet =
             Outlet { latest: sender, stopped: watch::Sender::default(), wake: Arc::clone(wake) };
         let stopped = outlet.stopped.subscribe();
-        task.spawn(source.clone().feed(query.clone(), keys.clone(), outlet));
+        task.spawn(source.clone().feed((query.clone(), members), keys.clone(), outlet));
         Self {
             source: source.clone(),
             latest,

@@ -9,6 +9,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ballast_balance::DiscoveredMember;
 use ballast_model::spec::discovery_source::DiscoveryType;
 use ballast_model::{CertificateSpec, DiscoverySourceSpec, Message, PoolService, Resource};
 use ballast_raft_store::ClusterKey;
@@ -64,8 +65,20 @@ impl Source {
         is_consul.then(|| (service.service.clone(), service.tags.clone()))
     }
 
-    /// Watches `query` until the task is aborted.
-    pub(crate) async fn feed(self, query: Query, keys: ClusterKey, outlet: Outlet) -> Infallible {
+    /// Whether it lists containers on this machine, or by their addresses in the engine's own networks.
+    pub(crate) fn has_local_addresses(&self) -> bool {
+        let spec = &self.resource.spec;
+        spec.kind != DiscoveryType::Consul
+            && (spec.socket_path().is_some() || !spec.published_ports)
+    }
+
+    /// Watches `query` until the task is aborted. `members` are in use already.
+    pub(crate) async fn feed(
+        self,
+        (query, members): (Query, Vec<DiscoveredMember>),
+        keys: ClusterKey,
+        outlet: Outlet,
+    ) -> Infallible {
         let endpoint = loop {
             match Endpoint::new(&self, &keys).await {
                 Ok(endpoint) => break endpoint,
@@ -77,7 +90,7 @@ impl Source {
             DiscoveryType::Consul => {
                 consul::watch(&endpoint, &self.resource.spec, &query, &outlet).await
             }
-            _ => docker::watch(&endpoint, &self.resource, &outlet).await,
+            _ => docker::watch(&endpoint, &self.resource, members, &outlet).await,
         }
     }
 }

@@ -19,13 +19,12 @@ type Instance = (String, SocketAddr, u16);
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 struct Document {
-    boot_id: String,
     /// By pool and service.
     pools: BTreeMap<String, BTreeMap<String, Vec<Instance>>>,
 }
 
-/// The members, and whether the machine has rebooted since they were stored. A file that cannot be read counts as empty.
-pub(crate) fn load(state_dir: &Path) -> (DiscoveredMap, bool) {
+/// A file that cannot be read counts as empty.
+pub(crate) fn load(state_dir: &Path) -> DiscoveredMap {
     let bytes = std::fs::read(state_dir.join(NAME)).unwrap_or_default();
     let document: Document = serde_json::from_slice(&bytes).unwrap_or_default();
     let member = |(instance, address, weight)| DiscoveredMember {
@@ -39,11 +38,7 @@ pub(crate) fn load(state_dir: &Path) -> (DiscoveredMap, bool) {
             services.into_iter().map(|(key, all)| (key, all.into_iter().map(member).collect()));
         (pool, Arc::new(services.collect()))
     });
-    (Arc::new(pools.collect()), document.boot_id != boot_id())
-}
-
-fn boot_id() -> String {
-    std::fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default()
+    Arc::new(pools.collect())
 }
 
 /// Writes the members whenever they change.
@@ -58,7 +53,7 @@ pub(crate) async fn keep(state_dir: PathBuf, mut members: watch::Receiver<Discov
 }
 
 fn write(state_dir: &Path, pools: &DiscoveredMap) -> io::Result<()> {
-    let mut document = Document { boot_id: boot_id(), ..Document::default() };
+    let mut document = Document::default();
     for (pool, services) in pools.iter() {
         for (key, members) in services.iter() {
             let present = members.iter().filter(|it| !it.is_leaving);
@@ -71,20 +66,4 @@ fn write(state_dir: &Path, pools: &DiscoveredMap) -> io::Result<()> {
     file.as_file().sync_data()?;
     file.persist(state_dir.join(NAME))?;
     Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_reboot_since_the_members_were_stored_is_noticed() {
-        let directory = tempfile::tempdir().unwrap();
-        write(directory.path(), &DiscoveredMap::default()).unwrap();
-        assert!(!load(directory.path()).1);
-        let earlier = r#"{"boot_id": "other", "pools": {"shop": {"docker/shop": [["a", "10.0.0.1:80", 1]]}}}"#;
-        std::fs::write(directory.path().join(NAME), earlier).unwrap();
-        let (members, has_rebooted) = load(directory.path());
-        assert!(has_rebooted && members.contains_key("shop"));
-    }
 }

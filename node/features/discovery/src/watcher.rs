@@ -56,8 +56,8 @@ struct Entry {
 
 struct Task {
     keys: ClusterKey,
-    /// Whether the stored members are from before the machine's last boot.
-    has_rebooted: bool,
+    /// Whether the process that stored the members was still running when this one started.
+    is_successor: bool,
     wake: Arc<Notify>,
     feeds: BTreeMap<FeedKey, Feed>,
     /// By pool and [`PoolService::key`].
@@ -68,14 +68,14 @@ struct Task {
 
 impl Watcher {
     /// Starts with the members that are stored in `state_dir`. No source is queried before [`Watcher::apply`].
-    pub fn start(keys: ClusterKey, state_dir: &Path) -> Self {
+    /// `is_successor` says whether this process takes over from a running one, as in a reload.
+    pub fn start(keys: ClusterKey, state_dir: &Path, is_successor: bool) -> Self {
         let (snapshot, snapshots) = watch::channel(Arc::default());
-        let (stored, has_rebooted) = stored::load(state_dir);
-        let (sender, members) = watch::channel(stored);
+        let (sender, members) = watch::channel(stored::load(state_dir));
         let (reporter, report) = watch::channel(Report::default());
         let (feeds, entries, wake) = Default::default();
         let task =
-            Task { keys, has_rebooted, wake, feeds, entries, members: sender, report: reporter };
+            Task { keys, is_successor, wake, feeds, entries, members: sender, report: reporter };
         let keep = stored::keep(state_dir.to_owned(), members.clone());
         let (relayed, inbox) = mpsc::channel(1);
         let task = tokio::spawn(async { tokio::join!(task.run(snapshots, inbox), keep) });
@@ -188,8 +188,8 @@ impl Task {
                     (pool.name.clone(), service.key()),
                     (service.source.clone(), source.query_for(service)),
                 );
-                // Containers on this machine get other addresses after a reboot.
-                let is_outdated = self.has_rebooted && source.resource.spec.socket_path().is_some();
+                // While no process was watching, another container may have taken a member's address.
+                let is_outdated = !self.is_successor && source.has_local_addresses();
                 let stored = || {
                     let members = published.get(&key.0)?.get(&key.1).filter(|_| !is_outdated);
                     members.cloned().map(Members::remembered)
@@ -239,8 +239,10 @@ impl Task {
         }
         self.feeds.retain(|key, feed| wanted.get(key).is_some_and(|it| it.is_same(&feed.source)));
         for (key, source) in wanted {
-            let feed = self.feeds.entry(key).or_insert_with_key(|(_, query)| {
-                Feed::start(source, query, &self.keys, &self.wake)
+            let feed = self.feeds.entry(key).or_insert_with_key(|key| {
+                let entries = self.entries.values().filter(|it| it.feed == *key);
+                let members = entries.flat_map(|it| &it.members).flat_map(Members::all).collect();
+                Feed::start(source, (&key.1, members), &self.keys, &self.wake)
             });
             // A new label changes only the revision.
             feed.source = source.clone();

@@ -5,6 +5,7 @@ use std::convert::Infallible;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use ballast_balance::DiscoveredMember;
 use ballast_model::{DiscoverySourceSpec, Message, Resource};
 use http_body_util::BodyExt;
 use serde_json::Value;
@@ -41,6 +42,7 @@ struct Events {
 pub(super) async fn watch(
     endpoint: &Endpoint,
     source: &Resource<DiscoverySourceSpec>,
+    members: Vec<DiscoveredMember>,
     outlet: &Outlet,
 ) -> Infallible {
     let events = Events::default();
@@ -53,7 +55,11 @@ pub(super) async fn watch(
         }
     };
     let list = async {
-        let (mut names, mut kept, mut follows_event) = (BTreeMap::new(), Kept::default(), false);
+        let (mut names, mut kept, mut follows_event) = (
+            BTreeMap::new(),
+            Kept::new(members.into_iter().map(|it| (it.instance, it.address))),
+            false,
+        );
         loop {
             let result = list(endpoint, source, &events, &mut names).await;
             let mut stopped = BTreeSet::new();

@@ -22,17 +22,16 @@ const FAILURE_MIN_COUNT: u8 = 2;
 const PROBE_MAX_COUNT: usize = 64;
 
 /// By instance name: its address, and how many probes in a row have failed since one has succeeded.
-#[derive(Default)]
 pub(super) struct Kept(BTreeMap<String, (SocketAddr, Option<u8>)>);
 
 impl Kept {
+    pub(super) fn new(instances: impl Iterator<Item = (String, SocketAddr)>) -> Self {
+        Self(instances.map(|(name, address)| (name, (address, None))).collect())
+    }
+
     pub(super) fn of(listing: &Listing) -> Self {
         let served = listing.instances.iter().filter(|it| !it.service.is_empty());
-        Self(
-            served
-                .filter_map(|it| Some((it.name.clone(), (it.address(None, false).ok()?, None))))
-                .collect(),
-        )
+        Self::new(served.filter_map(|it| Some((it.name.clone(), it.address(None, false).ok()?))))
     }
 
     /// Probes the containers once, and returns all that have stopped.

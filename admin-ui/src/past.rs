@@ -354,6 +354,9 @@ fn describe_action(action: &str, subject: &str) -> String {
         }
         "drain_workload" => return say!("Drained workload {subject}", subject),
         "enable_workload" => return say!("Enabled workload {subject}", subject),
+        "readmit_workload" => {
+            return say!("Readmitted workload {subject} after a restore", subject);
+        }
         "revoke_workload" => return say!("Revoked workload {subject}", subject),
         "purge_cache" => return say!("Purged the cache: {subject}", subject),
         "ban" => return say!("Banned a client: {subject}", subject),

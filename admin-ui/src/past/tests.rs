@@ -174,6 +174,7 @@ fn every_history_action_has_a_description() {
         "join",
         "make_cluster",
         "move_node",
+        "readmit_workload",
         "remove_node",
         "renew_certificate",
         "require_second_factor",

@@ -61,6 +61,7 @@ pub mod mesh {
     pub use crate::log::mesh::*;
     pub use crate::report::mesh::*;
     pub use crate::state::mesh::resolve::*;
+    pub use crate::state::mesh::restored::Confirmed;
 }
 
 pub use api::backup::{Backup, BackupLock};

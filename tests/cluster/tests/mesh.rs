@@ -11,6 +11,7 @@ mod enrollment;
 mod faults;
 mod lifecycle;
 mod ports;
+mod restore;
 mod rotation;
 mod services;
 mod upgrade;

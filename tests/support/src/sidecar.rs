@@ -106,6 +106,13 @@ impl Sidecar {
         self.arguments[0] = format!("--server={server}");
     }
 
+    /// Makes it accept calls at this address from its next start.
+    pub fn set_listen(&mut self, listen: SocketAddr) {
+        self.arguments.retain(|it| !it.starts_with("--listen="));
+        self.arguments.push(format!("--listen={listen}"));
+        self.listen = listen;
+    }
+
     /// Starts the process, with the state directory that it had before.
     ///
     /// # Errors

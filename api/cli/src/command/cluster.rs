@@ -198,7 +198,8 @@ impl RotateKeys {
             text += &format!(
                 "\nThe new CA fingerprint is {} (SHA-256). Once the nodes have switched to it, sign in again:\n  \
                  ballastctl login URL{} --ca-fingerprint {}\n\
-                 If this cluster is a location, replace its old fingerprint in ca_fingerprints at every location.",
+                 If this cluster is a location, replace its old fingerprint in ca_fingerprints at every location.\n\
+                 The CA of a service mesh is not replaced; if a node was stolen, delete the mesh and enroll its workloads again.",
                 safe(fingerprint),
                 context.name().map(|name| format!(" --context {name}")).unwrap_or_default(),
                 safe(fingerprint)

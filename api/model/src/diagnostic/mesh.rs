@@ -23,7 +23,7 @@ diagnoses! {
         /// A workload fails its health checks or its calls, is ejected by callers, or has died.
         WorkloadUnhealthy(Warning, "mesh_workload_unhealthy") { service: String, workload: String, reason: String }
         about Subject::new(Kind::MeshService, service);
-        says "workload {workload} of mesh service {service} is unhealthy: {reason}";
+        says "workload {workload} of mesh service {service} has a problem: {reason}";
         /// Only standby workloads of a pool are healthy.
         StandbyServing(Warning, "mesh_standby_serving") { service: String, pool: String }
         about Subject::new(Kind::MeshService, service);

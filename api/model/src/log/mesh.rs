@@ -25,6 +25,18 @@ pub struct MeshRegistry {
     pub workloads: BTreeMap<String, Arc<Workload>>,
     /// Enrollment tokens.
     pub tokens: BTreeMap<String, EnrollmentToken>,
+    /// When it was restored from a backup.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restored: Option<RestoreTime>,
+}
+
+/// The time of a restore, in seconds since the Unix epoch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RestoreTime {
+    /// When it happened.
+    pub at_s: u64,
+    /// When the certificates from before it have expired.
+    pub until_s: u64,
 }
 
 /// An enrolled sidecar.
@@ -53,6 +65,8 @@ pub enum Credential {
     Token(String),
     /// The service account token of the pod with this UID.
     Pod(String),
+    /// A valid certificate from before a restore. The workload had enrolled after the backup was taken.
+    Certificate,
 }
 
 /// A workload's address and serving state.
@@ -82,6 +96,9 @@ pub struct Registration {
     /// The mesh's `ca_generation` that its sidecar has caught up with.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_generation: Option<u32>,
+    /// Whether it comes from a backup, and may be out of date.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_restored: bool,
 }
 
 /// A further port of a workload.
@@ -203,7 +220,7 @@ impl Workload {
         }
     }
 
-    fn is_new(&self) -> bool {
+    pub(crate) fn is_new(&self) -> bool {
         self.state() == WorkloadState::Offline && self.registration.session == 0
     }
 
@@ -246,12 +263,20 @@ impl MeshChange {
                 || !it.ports.is_empty()
                 || !it.failing_pools.is_empty()
                 || it.ca_generation.is_some()
+                || it.is_restored
         };
         let is_new = match self {
             Self::CreateToken { token, .. } => token.ca_fingerprint.is_some(),
-            Self::Enroll { drained, .. } => *drained,
+            Self::Enroll { drained, credential, .. } => {
+                *drained || *credential == Credential::Certificate
+            }
             Self::Register(registrations) => registrations.values().any(is_new),
-            Self::Restore(saved) => saved.workloads.values().any(|it| is_new(&it.registration)),
+            Self::Restore(saved) => {
+                saved.restored.is_some()
+                    || saved.workloads.values().any(|it| {
+                        is_new(&it.registration) || it.credential == Credential::Certificate
+                    })
+            }
             _ => false,
         };
         if is_new { MESH_UPKEEP } else { OPERATIONS }
@@ -271,6 +296,9 @@ impl MeshChange {
             Self::Revoke { service, workload } => {
                 ("revoke_workload", format!("{service}/{workload}"))
             }
+            Self::Enroll { service, name, credential: Credential::Certificate, .. } => {
+                ("readmit_workload", format!("{service}/{name}"))
+            }
             Self::Enroll { .. } | Self::Register(_) | Self::CleanUp { .. } | Self::Restore(_) => {
                 return None;
             }
@@ -279,9 +307,9 @@ impl MeshChange {
 }
 
 impl MeshRegistry {
-    /// Whether it has neither workloads nor tokens.
+    /// Whether it has neither workloads nor tokens, and was never restored.
     pub fn is_empty(&self) -> bool {
-        self.workloads.is_empty() && self.tokens.is_empty()
+        self.workloads.is_empty() && self.tokens.is_empty() && self.restored.is_none()
     }
 
     /// The workload of `service` with that name, and its ID.
@@ -349,6 +377,11 @@ impl MeshRegistry {
                     return Err(Rejection::AlreadyUsed);
                 }
             }
+            // It may have been revoked since the node checked.
+            Credential::Certificate if self.workloads.contains_key(id) => {
+                return Err(Rejection::AlreadyUsed);
+            }
+            Credential::Certificate => {}
         }
         if self.workloads.len() >= MESH_WORKLOAD_MAX_COUNT {
             let what = message!("rejection.limit_workloads", "workloads");
@@ -371,6 +404,11 @@ impl MeshRegistry {
     }
 
     pub(crate) fn restore(&mut self, saved: &Self) {
+        // A workload that was readmitted while the restore was in progress must not escape its revocation.
+        self.workloads.retain(|id, it| {
+            it.credential != Credential::Certificate
+                || saved.workloads.get(id).is_none_or(|it| it.state() != WorkloadState::Revoked)
+        });
         let present = self.clone();
         for (id, workload) in
             saved.workloads.iter().filter(|(_, it)| present.find(&it.service, &it.name).is_none())
@@ -378,6 +416,7 @@ impl MeshRegistry {
             self.workloads.entry(id.clone()).or_insert_with(|| Arc::clone(workload));
         }
         self.tokens.extend(saved.tokens.clone());
+        self.restored = saved.restored.or(self.restored);
     }
 
     pub(crate) fn register(&mut self, id: &str, registration: &Registration, at_ms: u64) {
@@ -407,6 +446,7 @@ impl MeshRegistry {
         match workload.credential.clone() {
             // Otherwise it could enroll again.
             Credential::Token(id) => _ = self.tokens.remove(&id),
+            Credential::Certificate => {}
             // A pod has enrolled once for each time that it lost its state directory.
             pod @ Credential::Pod(_) => {
                 let same_pod = self.workloads.values_mut().filter(|it| it.credential == pod);
@@ -428,7 +468,7 @@ impl Workload {
             }
             // Pods come and go by the thousand, and one that returns can enroll again.
             (WorkloadState::Offline, Credential::Pod(_)) => HOUR_MS,
-            (WorkloadState::Offline, Credential::Token(_)) => {
+            (WorkloadState::Offline, Credential::Token(_) | Credential::Certificate) => {
                 crate::base::limits::MESH_OFFLINE_MAX_S * 1_000
             }
         };

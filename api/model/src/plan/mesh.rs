@@ -171,6 +171,11 @@ fn denied_ingress(
                     name,
                     site = user
                 ),
+                false if kind == Kind::Site => message!(
+                    "plan.mesh_mirror_denied",
+                    "mesh service {name} will deny its mirrored requests, because they arrive as ingress, which no rule there allows",
+                    name
+                ),
                 false => message!(
                     "plan.mesh_ingress_denied",
                     "mesh service {name} will deny its requests, because no rule there allows ingress",

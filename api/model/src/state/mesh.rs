@@ -11,6 +11,7 @@ use crate::log::mesh::{
 use crate::message;
 
 pub(crate) mod resolve;
+pub(crate) mod restored;
 
 impl State {
     pub(crate) fn change_mesh(&mut self, change: &MeshChange, at_ms: u64) -> Result<(), Rejection> {
@@ -60,7 +61,10 @@ impl State {
                 registrations.iter().for_each(|(id, it)| registry.register(id, it, at_ms));
             }
             MeshChange::SetDrained { service, workload, drained } => {
-                registry.find_mut(service, workload)?.drained = *drained;
+                let workload = registry.find_mut(service, workload)?;
+                // Callers drop a drained workload, so they need the cluster's entry when it is enabled.
+                workload.registration.is_restored &= !workload.drained && !drained;
+                workload.drained = *drained;
             }
             MeshChange::Revoke { service, workload } => {
                 registry.revoke(service, workload, at_ms)?;

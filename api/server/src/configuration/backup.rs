@@ -16,7 +16,7 @@ use ballast_model::backup::{
     Backup, BackupError, BackupFile, BackupLock, BackupOrigin, BackupReport, NodeBackups,
     RestoreChoice, resource_named,
 };
-use ballast_model::mesh::{MeshChange, MeshRegistry, WorkloadState};
+use ballast_model::mesh::MeshChange;
 use ballast_model::plan::PlanAction;
 use ballast_model::{
     Command, CommandBody, FieldErrors, Kind, Message, Outcome, PlanOptions, Role, Snapshot,
@@ -44,6 +44,7 @@ use crate::peers::protocol::BACKUPS;
 mod account_rules;
 mod credentials;
 mod failback;
+mod mesh;
 
 pub(crate) use credentials::revived_for_clients;
 
@@ -278,9 +279,8 @@ async fn restore(call: &Call) -> Answer {
     let rules = account_rules::decide(&backup, &choice, snapshot.state.cluster.second_factor_role);
     let is_whole = choice.only.is_empty();
     let is_same_cluster = backup.cluster_uid == snapshot.state.cluster.uid;
-    let saved = Some(take_mesh(&mut backup)?).filter(|it| !it.is_empty());
-    let (mesh_changes, mesh_note) =
-        saved.map(|it| restore_mesh(&snapshot.state.mesh, it)).unwrap_or_default();
+    // Workloads may have enrolled after a backup that has none.
+    let saved = mesh::take(&mut backup)?.filter(|it| !it.is_empty() || !is_same_cluster);
     let (keys, now) = (call.app.store.keys().clone(), Arc::clone(&snapshot));
     let restored = heavy(call.body.len(), move || {
         let seal = |secret: &[u8], present| seal_if_changed(&keys, secret, present);
@@ -303,6 +303,9 @@ async fn restore(call: &Call) -> Answer {
         }
         drafts.push(draft);
     }
+    let starts_over = mesh::starts_over(&snapshot.state, &drafts, is_same_cluster);
+    let (mesh_changes, mesh_note) =
+        saved.map(|it| mesh::changes(&snapshot.state.mesh, it, starts_over)).unwrap_or_default();
     let (mut notes, before) = (restored.notes, Arc::clone(&snapshot));
     notes.extend(mesh_note);
     let planned = heavy(call.body.len(), move || {
@@ -337,7 +340,13 @@ async fn restore(call: &Call) -> Answer {
             .filter(|it| it.action == PlanAction::Unchanged)
             .for_each(|it| it.action = PlanAction::Update);
     }
-    for change in mesh_changes.into_iter().filter(|_| !call.flag("dry_run").unwrap_or(true)) {
+    for mut change in mesh_changes.into_iter().filter(|_| !call.flag("dry_run").unwrap_or(true)) {
+        if let (MeshChange::Restore(saved), Some(mesh)) = (&mut change, done.state.config.mesh())
+            && starts_over
+            && before.state.keeps_workload_details()
+        {
+            saved.mark_restored(now_ms() / 1_000, mesh.spec.certificate_lifetime_s.into());
+        }
         let command = Command::new(call.origin(), now_ms(), CommandBody::ChangeMesh { change });
         if let Outcome::Rejected { rejection } = call.app.store.propose(command).await? {
             let detail = message!(
@@ -403,50 +412,4 @@ fn check_unchanged(call: &Call, snapshot: &Snapshot) -> Answer<()> {
 fn unusable(error: &BackupError) -> Failure {
     let detail = message!("restore.unusable", "the file {reason}", reason = error.message());
     Failure::new(422, "backup_unusable", "Cannot restore the backup", detail)
-}
-
-/// The backup's workloads and tokens, without those of services that were not selected. Clients select resources before
-/// they send a backup.
-fn take_mesh(backup: &mut Backup) -> Answer<MeshRegistry> {
-    let mut saved = std::mem::take(&mut backup.mesh);
-    if saved.is_empty() {
-        return Ok(saved);
-    }
-    let names = backup.names().map_err(|error| unusable(&error))?.into_iter();
-    let services: BTreeSet<_> =
-        names.filter(|it| it.kind == Kind::MeshService).map(|it| it.name).collect();
-    // A whole backup also has the workloads of deleted services, which must stay revoked.
-    if saved
-        .workloads
-        .values()
-        .any(|it| it.state() != WorkloadState::Revoked && !services.contains(&it.service))
-    {
-        saved.workloads.retain(|_, it| services.contains(&it.service));
-    }
-    saved.tokens.retain(|_, it| services.contains(&it.service));
-    Ok(saved)
-}
-
-/// The changes that restore the mesh's registry, and a note about their effect.
-fn restore_mesh(present: &MeshRegistry, saved: MeshRegistry) -> (Vec<MeshChange>, Option<Message>) {
-    // A registry that has entries is usually newer than the backup's, so it only gets the revocations that it lacks.
-    if !present.is_empty() {
-        let changes = present.missing_revocations(&saved);
-        let count = changes.len();
-        let note = message!(
-            "restore.mesh_revocations",
-            "mesh workloads that the backup has revoked are revoked here too ({count} in all)",
-            count
-        );
-        return (changes, (count > 0).then_some(note));
-    }
-    let note = message!(
-        "restore.mesh_workloads",
-        "{workload_count} mesh workloads and {token_count} enrollment tokens are restored; repeat the revocations and \
-         drains that were made after the backup, and give new tokens to workloads that enrolled after it; if the mesh's CA was rotated after \
-         the backup, every sidecar needs a new token",
-        workload_count = saved.workloads.len(),
-        token_count = saved.tokens.len()
-    );
-    (vec![MeshChange::Restore(saved)], Some(note))
 }

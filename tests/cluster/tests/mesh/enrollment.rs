@@ -1,14 +1,13 @@
-//! How sidecars get their identity, and keep it when the cluster is restored.
+//! How sidecars get their identity.
 
 use std::process::Command;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use ballast_model::mesh::WorkloadState;
-use ballast_test_support::wait::wait_for_some;
-use ballast_test_support::{Cluster, Lab, Sidecar, process, sidecar};
+use ballast_test_support::{Cluster, Lab, Sidecar, process};
 use serde_json::json;
 
-use super::{LIMIT, Shop, status_of};
+use super::LIMIT;
 
 const SECRET: &str = "a secret that only the token issuer has";
 
@@ -83,59 +82,4 @@ async fn only_a_valid_token_of_the_service_enrolls() -> Result<()> {
     cluster.client().revoke_workload("web", "web-7d9f").await?;
     sidecar.process()?.wait(LIMIT).await?;
     ensure_refused(&mut sidecar, &valid, "this pod has been revoked").await
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn workloads_and_revocations_survive_a_restore_into_a_new_cluster() -> Result<()> {
-    let mut shop = Shop::on_one_node().await?;
-    let directory = shop.cluster.operator().dir()?;
-    let [passphrase, older, file] = ["passphrase", "older.age", "lb.age"]
-        .map(|name| directory.join(name).display().to_string());
-    std::fs::write(&passphrase, "correct horse battery\n")?;
-    shop.cluster.ctl().run(["backup", "create", &older, "--passphrase-file", &passphrase]).await?;
-    shop.cluster.client().revoke_workload("web", "web-2").await?;
-    shop.cluster.ctl().run(["backup", "create", &file, "--passphrase-file", &passphrase]).await?;
-    let mut late = Sidecar::start(&shop.cluster, &shop.lab.host("web-3", 28)?, "web", None).await?;
-    shop.cluster.sigkill_all()?;
-
-    let lab = Lab::loopback()?;
-    shop.cluster = Cluster::one_node(&lab).await?;
-    shop.cluster.use_node(0).await?;
-    let part = ["restore", &older, "--passphrase-file", &passphrase, "--only", "pools", "--yes"];
-    let printed = shop.cluster.ctl().run(part).await?;
-    ensure!(
-        !printed.contains("mesh workloads"),
-        "workloads come only with their service: {printed}"
-    );
-    // The second restore must bring the revocation, although the cluster has workloads by then.
-    for file in [&older, &file] {
-        shop.cluster.use_node(0).await?;
-        shop.cluster
-            .ctl()
-            .run(["restore", file, "--passphrase-file", &passphrase, "--wait", "--yes"])
-            .await?;
-    }
-    let server = sidecar::servers(&shop.cluster).await?.first().context("no server")?.parse()?;
-    shop.web[0].process()?.kill()?;
-    shop.web[0].set_server(server);
-    shop.web[0].resume()?;
-    shop.web[0].wait_for_state(&shop.cluster, WorkloadState::Healthy).await?;
-    shop.web[1].wait_for_state(&shop.cluster, WorkloadState::Revoked).await?;
-    ensure!(status_of(&shop.url("/"), &[]).await? == "200");
-    shop.wait_for_problem("mesh_sidecars_disconnected").await?;
-
-    // A workload that enrolled after the backup still has a valid certificate.
-    late.process()?.kill()?;
-    late.set_server(server);
-    late.resume()?;
-    let unknown = wait_for_some("the unknown workload to be listed", LIMIT, async || {
-        let workloads = shop.cluster.client().mesh_status().await.ok()?.workloads;
-        workloads.into_iter().find(|it| it.name.starts_with("unknown-"))
-    })
-    .await?;
-    let problems = shop.cluster.status().await?.problems;
-    ensure!(problems.iter().any(|it| it.contains(&unknown.name)), "{problems:?}");
-    shop.cluster.client().revoke_workload("web", &unknown.name).await?;
-    ensure!(!late.process()?.wait(LIMIT).await?.success() && late.log().contains("revoked"));
-    Ok(())
 }

@@ -174,7 +174,7 @@ async fn a_rule_can_allow_one_site_and_no_other_can_pass_for_it() -> Result<()> 
     let mut mirroring = site("store");
     mirroring["spec"]["routes"] = json!([{ "name": "copy", "mirror": { "pool": "orders" } }]);
     let plan = shop.cluster.apply(&json!({ "sites": [mirroring] })).await?.plan;
-    ensure!(plan.warnings.iter().any(|it| it.contains("no rule there allows ingress")), "{plan:?}");
+    ensure!(plan.warnings.iter().any(|it| it.contains("deny its mirrored requests")), "{plan:?}");
     Ok(())
 }
 

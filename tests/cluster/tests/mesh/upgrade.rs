@@ -207,13 +207,28 @@ async fn the_last_workload_accepts_connections_while_it_drains_even_beside_a_sta
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stop_signal_during_an_upgrade_stops_the_new_process() -> Result<()> {
-    let mut db = Database::start().await?;
-    // Both signals are pending when it continues.
-    for signal in [Signal::STOP, Signal::USR2, Signal::TERM, Signal::CONT] {
-        db.sidecar.signal(signal)?;
+async fn a_stop_signal_during_an_upgrade_stops_the_sidecar() -> Result<()> {
+    for hangs in [true, false] {
+        let mut db = Database::start().await?;
+        // The new process waits until it can read its identity.
+        let path = db.sidecar.host().dir()?.join("sidecar/identity.json");
+        let identity = std::fs::read(&path)?;
+        std::fs::remove_file(&path)?;
+        ensure!(Command::new("mkfifo").args(["-m", "666"]).arg(&path).status()?.success());
+        db.sidecar.signal(Signal::USR2)?;
+        let has_begun = async || db.sidecar.log().contains("starting upgrade");
+        wait_for("the upgrade to begin", LIMIT, has_begun).await?;
+        let mut pipe = tokio::task::spawn_blocking(|| std::fs::File::create(path)).await??;
+        db.sidecar.signal(Signal::TERM)?;
+        if !hangs {
+            std::io::Write::write_all(&mut pipe, &identity)?;
+            drop(pipe);
+        }
+        db.sidecar.wait_for_state(&db.cluster, WorkloadState::Offline).await?;
+        let log = db.sidecar.log();
+        ensure!(!hangs || log.contains("the sidecar was asked to stop"), "{log}");
     }
-    db.sidecar.wait_for_state(&db.cluster, WorkloadState::Offline).await
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

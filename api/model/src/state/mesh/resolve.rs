@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::restored::Confirmed;
 use crate::base::resource::{Labels, Resource};
 use crate::config::{Config, Table};
 use crate::log::mesh::{Workload, WorkloadState};
@@ -33,6 +34,9 @@ pub struct SidecarConfig {
     /// The mesh's CAs. None if the CA has never been rotated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cas: Option<MeshCas>,
+    /// After a restore, the workloads whose membership the cluster knows. The sidecar keeps what it knows of the others.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub confirmed: Option<Confirmed>,
 }
 
 /// A service that is a further port of a sidecar's own.
@@ -52,8 +56,16 @@ pub struct MeshCas {
     pub generation: u32,
     /// The one that issues certificates.
     pub issuing: String,
-    /// Those whose certificates are accepted.
+    /// Those whose certificates are accepted, oldest first.
     pub trusted: Vec<String>,
+}
+
+impl MeshCas {
+    /// Whether a certificate from this CA needs no replacement. After the restore of a backup from the first step of a
+    /// rotation, sidecars have one from the new CA before that CA issues any.
+    pub fn is_current(&self, fingerprint: &str) -> bool {
+        self.issuing == fingerprint || self.trusted.last().is_some_and(|it| it == fingerprint)
+    }
 }
 
 /// How a sidecar in a pool reaches and checks its application.
@@ -172,7 +184,7 @@ impl SidecarConfig {
             copy(&mut resources.policies, &declared.policies, &spec.policies);
             resources.mesh_services = resources.mesh_services.with(bare(callee, spec));
         }
-        Some(Self { service, pools, resources, ports, cas: None })
+        Some(Self { service, pools, resources, ports, cas: None, confirmed: None })
     }
 }
 

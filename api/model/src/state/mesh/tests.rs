@@ -209,3 +209,51 @@ fn a_sidecar_receives_only_what_its_service_needs() {
     assert!(!text.contains("unrelated") && !text.contains("private"), "{text}");
     assert_eq!(serde_json::from_str::<SidecarConfig>(&text).unwrap(), config);
 }
+
+#[test]
+fn after_a_restore_a_caller_keeps_its_members_until_the_cluster_confirms_them() {
+    let sent = |state: &State| {
+        let mut config =
+            SidecarConfig::of("web", &state.config, &state.config_with_workloads()).unwrap();
+        config.confirmed = state.confirmed_for(&config, 100);
+        config
+    };
+    let mut restored = shop();
+    let token = add_token(&mut restored, false);
+    for (id, state) in [("a", WorkloadState::Healthy), ("b", WorkloadState::Unhealthy)] {
+        enroll(&mut restored, id, &token, 1).unwrap();
+        register(&mut restored, id, 1, state, "orders");
+    }
+    // After the backup, b takes over from a, and c enrolls.
+    let mut lost = restored.clone();
+    enroll(&mut lost, "c", &token, 1).unwrap();
+    register(&mut lost, "a", 1, WorkloadState::Unhealthy, "orders");
+    for id in ["b", "c"] {
+        register(&mut lost, id, 1, WorkloadState::Healthy, "orders");
+    }
+    let own = sent(&lost);
+    assert_eq!(own.with_members_of(&own, 100), None);
+    Arc::make_mut(&mut restored.mesh).mark_restored(100, 60);
+    let names = |state: &State, now_s| {
+        let config = sent(state).with_members_of(&own, now_s).unwrap_or_else(|| sent(state));
+        let members = config.resources.pools.get("orders").unwrap().spec.members.iter();
+        members.map(|it| it.name().into_owned()).collect::<String>()
+    };
+    assert_eq!((&*names(&restored, 100), &*names(&restored, 160)), ("bc", "a"));
+    enroll(&mut restored, "c", &Credential::Certificate, 1).unwrap();
+    assert_eq!(names(&restored, 100), "bc");
+    let mut cycled = restored.clone();
+    for drained in [true, false] {
+        let (service, workload) = ("orders".to_owned(), "a".to_owned());
+        cycled.change_mesh(&MeshChange::SetDrained { service, workload, drained }, 1).unwrap();
+    }
+    assert_eq!(names(&cycled, 100), "abc");
+    register(&mut restored, "a", 2, WorkloadState::Healthy, "orders");
+    register(&mut restored, "b", 2, WorkloadState::Unhealthy, "orders");
+    assert_eq!(names(&restored, 100), "ac");
+    revoke(&mut restored, "c");
+    assert_eq!(
+        enroll(&mut restored, "c", &Credential::Certificate, 3),
+        Err(Rejection::AlreadyUsed)
+    );
+}

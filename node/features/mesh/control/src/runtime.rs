@@ -21,7 +21,7 @@ mod standbys;
 mod unknown;
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use ballast_clock::{now_ms, since_epoch};
@@ -78,6 +78,8 @@ struct Connected {
     session: u64,
     status: SidecarStatus,
     certificate_expires_s: u64,
+    /// Where it has connected from.
+    source: IpAddr,
     /// The node's port that it has connected to.
     port: u16,
     /// A port of a standby that this node cannot connect to.
@@ -87,6 +89,15 @@ struct Connected {
 }
 
 impl Connected {
+    /// Its mTLS ports, if it has connected from the address that it advertises.
+    fn occupied(&self) -> impl Iterator<Item = SocketAddr> {
+        let main = self.status.address.filter(|it| it.ip().to_canonical() == self.source);
+        main.into_iter().flat_map(|main| {
+            let further = self.status.ports.values();
+            further.map(move |it| SocketAddr::new(main.ip(), it.port)).chain([main])
+        })
+    }
+
     /// The sidecar's own status, with what this node has found.
     fn reported_status(&self, listening: &[SocketAddr]) -> SidecarStatus {
         let mut status = self.status.clone();
@@ -136,6 +147,7 @@ impl Mesh {
         NodeReport {
             offline_callers: observed.offline_callers.keys().cloned().collect(),
             unknown: observed.unknown.list(),
+            occupied: observed.sidecars.values().flat_map(Connected::occupied).collect(),
             listening: observed.listening.clone(),
             error: observed.error.clone(),
             ca_generation: self.ingress.ca_generation(),

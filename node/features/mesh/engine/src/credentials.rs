@@ -80,10 +80,10 @@ impl Credentials {
         self.cas.store(cas.map(Arc::new));
     }
 
-    /// The generation of those CAs, unless its certificate is not from the one that issues.
+    /// The generation of those CAs, unless its certificate must be replaced first.
     pub fn ca_generation(&self) -> Option<u32> {
         let cas = self.cas.load_full()?;
-        (self.ca_fingerprint()? == cas.issuing).then_some(cas.generation)
+        cas.is_current(&self.ca_fingerprint()?).then_some(cas.generation)
     }
 
     fn trusted(&self) -> Vec<String> {

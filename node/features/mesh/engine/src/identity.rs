@@ -66,6 +66,12 @@ impl Identity {
         })
     }
 
+    /// The workload's name in a certificate, which is not verified.
+    pub fn name_in(der: &[u8]) -> Option<String> {
+        let (_, certificate) = x509_parser::parse_x509_certificate(der).ok()?;
+        certificate.subject().iter_common_name().next()?.as_str().ok().map(str::to_owned)
+    }
+
     /// The service, or [`INGRESS`]. None for the control plane, which makes no calls.
     pub fn service(&self) -> Option<&str> {
         self.path()

@@ -37,7 +37,7 @@ impl Authority {
         let Ok(key) = KeyPair::from_pem(&key_pem) else {
             let message = message!(
                 "mesh.ca_key_unsupported",
-                "must be an RSA key of at least 2048 bits, an ECDSA key on P-256 or P-384, or an Ed25519 key"
+                "must be an RSA key of at least 2048 bits, an ECDSA key on P-256, P-384 or P-521, or an Ed25519 key"
             );
             errors.push(KEY, "key_mismatch", message);
             return None;

@@ -164,11 +164,13 @@ pub struct NodeReport {
     pub offline_callers: Vec<String>,
     /// The workloads that use a valid certificate, but are not in the registry.
     pub unknown: Vec<UnknownWorkload>,
+    /// The mTLS ports of the sidecars that have connected from the address that they advertise.
+    pub occupied: Vec<SocketAddr>,
     /// The sidecars' traffic.
     pub edges: Vec<EdgeReport>,
 }
 
-/// A workload that is not in the registry, for example because it enrolled after a backup that was then restored.
+/// A workload that is not in the registry, for example because it enrolled after a restored backup and cannot reach the cluster.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct UnknownWorkload {
     /// The ID in its certificate.

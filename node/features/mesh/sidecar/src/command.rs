@@ -1,6 +1,7 @@
 //! `ballastd sidecar`: runs beside an application, and connects it to the service mesh.
 
 use std::collections::BTreeSet;
+use std::io::Write;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -116,7 +117,14 @@ pub struct DrainArguments {
 
 /// Asks a running sidecar to leave its pool.
 pub fn drain(arguments: &DrainArguments) -> Result<()> {
-    crate::shutdown::request_leave(&arguments.state_dir)
+    let pools = crate::shutdown::request_leave(&arguments.state_dir)?;
+    if !pools.is_empty() {
+        let _closed = writeln!(
+            std::io::stderr(),
+            "warning: this was the last workload of {pools}, apart from standbys; restart the sidecar to bring it back"
+        );
+    }
+    Ok(())
 }
 
 /// Runs a sidecar until it is stopped.

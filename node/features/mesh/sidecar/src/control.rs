@@ -32,9 +32,6 @@ const PAUSE_MS: std::ops::Range<u64> = 250..1_500;
 const STALE_LIMIT: Duration = Duration::from_secs(3);
 /// How long the session with a node that has no quorum waits to learn whether another node accepts connections.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long a sidecar keeps its configuration after it has found a cluster that was restored. The members in a backup are
-/// out of date until their own sidecars have connected too.
-const RESTORE_TIME: Duration = Duration::from_secs(5);
 /// Shortest time between two renewals, in case this machine's clock is far ahead.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
 /// How often failures to connect are logged while they continue.
@@ -187,7 +184,6 @@ async fn attend(
         alternatives: servers.iter().copied().filter(|it| *it != server).collect(),
         pending,
         is_behind: false,
-        kept_until: now,
         in_sync_at: now,
         next_renewal: now,
         new_key_pem: None,
@@ -205,8 +201,6 @@ struct Session<'a> {
     pending: Received,
     /// Whether the node's configuration is older than the sidecar's.
     is_behind: bool,
-    /// Until when nothing that it receives takes effect.
-    kept_until: Instant,
     in_sync_at: Instant,
     next_renewal: Instant,
     /// The key for the certificate that has been requested.
@@ -272,9 +266,6 @@ impl Session<'_> {
         match message {
             FromNode::Welcome { is_current, index } => {
                 self.is_behind = !is_current && index < self.pending.index;
-                if is_current && index < self.pending.index {
-                    self.kept_until = Instant::now() + RESTORE_TIME;
-                }
                 tracing::info!(%server, "connected to the cluster");
             }
             FromNode::Refused(refusal, reason) => return Err(Refused(refusal, reason).into()),
@@ -328,16 +319,18 @@ impl Session<'_> {
     }
 
     async fn publish(&mut self, index: u64) {
-        if Instant::now() < self.kept_until {
-            return;
-        }
         self.pending.is_stored = false;
-        if *self.sidecar.received.borrow() == self.pending {
+        let (current, mut next) = (self.sidecar.received.borrow().clone(), self.pending.clone());
+        let configs = next.config.as_ref().zip(current.config.as_ref());
+        let merged =
+            configs.and_then(|(new, old)| new.with_members_of(old, since_epoch().as_secs()));
+        next.config = merged.map(Arc::new).or(next.config);
+        if current == next {
             return;
         }
-        self.pending.index = index;
-        self.sidecar.received.send_replace(self.pending.clone());
-        if let Err(error) = self.sidecar.state_dir.write(&self.pending).await {
+        (self.pending.index, next.index) = (index, index);
+        self.sidecar.received.send_replace(next.clone());
+        if let Err(error) = self.sidecar.state_dir.write(&next).await {
             tracing::error!(
                 "{error:#}; a restart without the cluster would use an older configuration"
             );
@@ -350,7 +343,9 @@ impl Session<'_> {
             self.pending.config.as_ref().and_then(|it| it.cas.as_ref()).filter(|_| !self.is_behind);
         let is_due =
             credentials.identity().is_some_and(|it| since_epoch().as_secs() >= it.renewal_s())
-                || cas.is_some_and(|it| credentials.ca_fingerprint().as_ref() != Some(&it.issuing));
+                || cas
+                    .zip(credentials.ca_fingerprint())
+                    .is_some_and(|(cas, own)| !cas.is_current(&own));
         if is_due && self.new_key_pem.is_none() && Instant::now() >= self.next_renewal {
             let KeyRequest { key_pem, request_pem } = KeyRequest::generate()?;
             self.new_key_pem = Some(key_pem);

@@ -41,6 +41,11 @@ pub(super) fn config(
     is_old: bool,
 ) -> Config {
     let mut config = received.resources.clone();
+    // A restore gives a pool a new UID. The data plane would then lose track of its open connections.
+    for pool in received.resources.pools.iter() {
+        let pool = Resource { uid: pool.name.clone(), ..Resource::clone(pool) };
+        config.pools = config.pools.with(Arc::new(pool));
+    }
     for call in
         received.service.calls.iter().filter(|call| !takes_application_port(arguments, call))
     {

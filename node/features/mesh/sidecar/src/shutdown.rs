@@ -11,6 +11,7 @@ use anyhow::{Context, Result};
 use ballast_model::mesh::WorkloadState;
 use ballast_upgrade::Channel;
 use ballastd_process::signals::{SignalEvent, Signals};
+use tokio::io::AsyncWriteExt;
 use tokio::net::UnixListener;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -30,7 +31,8 @@ const LAST_REQUESTS_TIME: Duration = Duration::from_millis(500);
 const CLOSING_TIME: Duration = Duration::from_millis(500);
 
 /// Asks the sidecar that uses `state_dir` to leave its pool for good, and waits until it takes no more calls.
-pub(crate) fn request_leave(state_dir: &Path) -> Result<()> {
+/// Returns the pools in which it was the last workload.
+pub(crate) fn request_leave(state_dir: &Path) -> Result<String> {
     let stream = std::os::unix::net::UnixStream::connect(state_dir.join(SOCKET));
     let mut stream = stream.with_context(|| {
         format!(
@@ -39,8 +41,9 @@ pub(crate) fn request_leave(state_dir: &Path) -> Result<()> {
         )
     })?;
     // A reset means that the sidecar has exited.
-    let _reset = stream.read_to_end(&mut Vec::new());
-    Ok(())
+    let mut pools = String::new();
+    let _reset = stream.read_to_string(&mut pools);
+    Ok(pools)
 }
 
 /// Handles signals. Returns the channel to a new process that has taken over, or none when the sidecar has stopped.
@@ -100,8 +103,10 @@ async fn leave_on_request(sidecar: &Sidecar) -> std::convert::Infallible {
     let serve = async || -> io::Result<()> {
         let listener = UnixListener::bind(&path)?;
         loop {
-            let _waiting = listener.accept().await?;
-            tracing::info!("leaving the pool on request");
+            let (mut waiting, _) = listener.accept().await?;
+            let last_in = Vec::from_iter(sidecar.last_in.borrow().iter().cloned()).join(", ");
+            tracing::info!(last_in, "leaving the pool on request");
+            let _gone = waiting.write_all(last_in.as_bytes()).await;
             leave(sidecar).await;
         }
     };

@@ -14,15 +14,15 @@
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, anyhow, bail, ensure};
 use ballast_model::status::MemberStatus;
 use ballast_upgrade::channel::{DESCRIPTOR_MAX_COUNT, pack, unpack_bytes};
 use ballast_upgrade::{Channel, Successor, manager};
 use ballastd_process::signals::Signals;
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, getpid, kill_process};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::old_processes::{Activity, OldProcess};
 use super::proxy::{Phase, Proxy};
@@ -33,6 +33,8 @@ use super::{Exclusive, Sidecar};
 const UPGRADE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a new process that has failed may take to exit before it is killed.
 const EXIT_LIMIT: Duration = Duration::from_secs(5);
+/// How long an upgrade may continue after a stop signal.
+const STOP_LIMIT: Duration = Duration::from_secs(3);
 /// Connections of a database pool can keep an old process running for months.
 const OLD_PROCESS_MAX_COUNT: usize = 16;
 
@@ -80,7 +82,8 @@ pub(super) struct Inherited {
     handover: Handover,
 }
 
-/// Starts the installed program. Returns the channel to it once it is serving, or none if this process must continue.
+/// Starts the installed program. Returns the channel to it once it is serving, or none if this process must continue. A
+/// stop signal that arrives meanwhile goes to whichever process then serves.
 pub(super) async fn run(
     sidecar: &Sidecar,
     proxy: &Proxy,
@@ -136,23 +139,33 @@ async fn start_successor(
         channel.send(&ToNew::Go, &descriptors).await?;
         channel.receive::<ToOld>().await
     };
-    let result = match timeout(UPGRADE_TIMEOUT, handing_over).await {
-        Ok(result) => {
-            result.context("the new process has failed; its error is in the sidecar's log")
-        }
-        Err(elapsed) => Err(elapsed).context("the new process did not start serving in time"),
+    let mut must_stop = false;
+    let stopping = async {
+        next_stop(signals, proxy).await;
+        must_stop = true;
+        sleep(STOP_LIMIT).await;
+    };
+    // Cancel-safe: the new process is killed unless the handover has completed.
+    let result = tokio::select! {
+        biased;
+        () = stopping => Err(anyhow!("the sidecar was asked to stop")),
+        result = timeout(UPGRADE_TIMEOUT, handing_over) => match result {
+            Ok(result) => result.context("the new process has failed; its error is in the sidecar's log"),
+            Err(elapsed) => Err(elapsed).context("the new process did not start serving in time"),
+        },
     };
     if let Err(error) = result {
-        // It logs its error after it has closed the channel.
-        let _late = timeout(EXIT_LIMIT, successor.ended()).await;
+        if must_stop {
+            let _exited = kill_process(getpid(), Signal::TERM);
+        } else {
+            // It logs its error after it has closed the channel.
+            let _late = timeout(EXIT_LIMIT, successor.ended()).await;
+        }
         successor.kill().await;
         return Err(error);
     }
     tracing::info!(pid, "the new process is serving; draining the old process's connections");
-    // A stop signal that arrived meanwhile was meant for the sidecar, which is now the new process.
-    if timeout(Duration::ZERO, next_stop(signals, proxy)).await.is_ok()
-        && let Some(pid) = i32::try_from(pid).ok().and_then(Pid::from_raw)
-    {
+    if let Some(pid) = i32::try_from(pid).ok().and_then(Pid::from_raw).filter(|_| must_stop) {
         let _exited = kill_process(pid, Signal::TERM);
     }
     Ok(successor.into_channel())

@@ -277,7 +277,7 @@ pub(super) fn rotation(
         stopped_workloads: workloads(&|_, it| {
             it.state() == WorkloadState::Offline
                 && !may_run(it)
-                && matches!(it.credential, Credential::Token(_))
+                && !matches!(it.credential, Credential::Pod(_))
                 && (is_behind(it) || !authorities.has_switched())
         }),
         pinned_workloads: workloads(&|id, _| pinned.contains(id)),

@@ -8,7 +8,7 @@ use ballast_api::context::feature::Problems;
 use ballast_clock::now_ms;
 use ballast_mesh::WINDOW_S;
 use ballast_model::diagnostic::MeshProblem;
-use ballast_model::mesh::{MeshStatus, Workload, WorkloadState, WorkloadStatus};
+use ballast_model::mesh::{MeshServiceStatus, MeshStatus, Workload, WorkloadState, WorkloadStatus};
 use ballast_model::spec::mesh_service::is_ingress;
 use ballast_model::status::NodeReport;
 use ballast_model::{
@@ -214,8 +214,13 @@ fn of_workloads(status: &MeshStatus) -> Vec<MeshProblem> {
     let mut disconnected = BTreeMap::<_, Vec<_>>::new();
     let mut unhealthy = Vec::new();
     let has_just_died = |it: &WorkloadStatus| {
+        // One that is still connected has left on request, which matters only if it was needed.
+        let lacks_workloads = |service: &MeshServiceStatus| {
+            service.healthy_count == 0
+                && *service.port_of.as_ref().unwrap_or(&service.name) == it.service
+        };
         it.state == WorkloadState::Offline
-            && it.node.is_none()
+            && (it.node.is_none() || status.services.iter().any(lacks_workloads))
             && it.since_ms + DEAD_LISTED_MS > now_ms()
     };
     for workload in status.workloads.iter().filter(|it| it.state.is_running() || has_just_died(it))

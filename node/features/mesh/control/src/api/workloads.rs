@@ -89,9 +89,10 @@ pub(super) fn statuses(
                 .or(ejected)
                 .or_else(|| is_waiting.then(|| WAITING.to_owned()));
             let role_reason = own.and_then(|it| it.role_reason.clone());
-            let mut pools = registration.pool.iter().chain(&registration.failing_pools);
-            let has_other_role =
-                trouble.is_none() && role_reason.is_some() && pools.all(|it| served.contains(it));
+            // A primary is not to blame for a read pool that has no replica.
+            let has_other_role = trouble.is_none()
+                && role_reason.is_some()
+                && registration.pool.iter().all(|it| served.contains(it));
             let is_passing = |pool: &String| !registration.failing_pools.contains(pool);
             WorkloadStatus {
                 service: workload.service.clone(),
@@ -126,7 +127,7 @@ pub(super) fn statuses(
             name: it.name(),
             state: WorkloadState::Unhealthy,
             health_reason: Some(format!(
-                "it connects{source} with a valid certificate, but the cluster has no record of it, as after a restore; give it a new token, or revoke it"
+                "it connects{source} with a valid certificate, but the cluster has no record of it, as after a restore; let it reach the cluster, give it a new token, or revoke it"
             )),
             ..WorkloadStatus::default()
         }

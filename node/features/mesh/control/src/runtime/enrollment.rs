@@ -9,7 +9,7 @@ use ballast_clock::{now_ms, since_epoch};
 use ballast_mesh::protocol::{
     Channel, ENROLLMENT_MAX_BYTES, Enrollment, FromNode, FromSidecar, Refusal, SILENCE_LIMIT,
 };
-use ballast_mesh::{Token, WorkloadId};
+use ballast_mesh::{Identity, Token, WorkloadId};
 use ballast_model::mesh::{Credential, MeshChange, Registration, WorkloadState};
 use ballast_model::{FieldErrors, Outcome, Rejection, State, validate};
 use ballast_policy::jwt::JwtError;
@@ -103,6 +103,37 @@ async fn enroll(
             Ok(chain_pem)
         }
     }
+}
+
+/// Adds a workload to the registry that enrolled after the backup from which the cluster was restored. Its certificate is
+/// the proof. Does nothing for any other. A pod enrolls again instead, so that a revocation covers its token.
+pub(super) async fn readmit(
+    server: &Server,
+    (identity, name): (&Identity, String),
+    peer: SocketAddr,
+) -> Result<(), Refused> {
+    let (snapshot, id) = (server.store.snapshot(), identity.workload.to_string());
+    let state = &snapshot.state;
+    let service = identity.service().and_then(|it| state.config.mesh_services.get(it));
+    let service = service.filter(|it| it.spec.kubernetes.is_none() && it.spec.port_of.is_none());
+    let is_entitled = !state.mesh.workloads.contains_key(&id)
+        && state.mesh.restored.is_some_and(|it| identity.not_before_s < it.at_s)
+        && identity.not_after_s > since_epoch().as_secs();
+    let Some(service) = service.filter(|_| is_entitled).map(|it| &it.name) else { return Ok(()) };
+    retire_predecessor(server, state, (service, &name), peer).await?;
+    let change = MeshChange::Enroll {
+        id,
+        service: service.clone(),
+        drained: state.mesh.find(service, &name).is_some_and(|it| it.1.drained),
+        name: name.clone(),
+        credential: Credential::Certificate,
+    };
+    if let Outcome::Applied { .. } =
+        super::propose(&server.store, change).await.map_err(unavailable)?
+    {
+        tracing::info!(target: "audit", service, workload = name, source = %peer.ip(), "workload readmitted after a restore");
+    }
+    Ok(())
 }
 
 /// Marks the workload with this name as offline if it ran on the same machine and is no longer connected. Otherwise it would

@@ -3,6 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use ballast_clock::since_epoch;
 use ballast_mesh::Authorities;
 use ballast_mesh::protocol::{self, FromNode};
 use ballast_model::mesh::{MeshCas, SidecarConfig, Workload};
@@ -52,6 +53,7 @@ impl Feed {
             let mut config =
                 SidecarConfig::of(service, &self.snapshot.state.config, &self.resolved)?;
             config.cas.clone_from(&self.cas);
+            config.confirmed = self.snapshot.state.confirmed_for(&config, since_epoch().as_secs());
             decrypt_passwords(&mut config.resources, keys);
             Some(protocol::encode(&FromNode::Configuration(Box::new(config))).into())
         };

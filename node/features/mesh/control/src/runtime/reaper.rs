@@ -38,7 +38,7 @@ enum Probe {
     /// It is open, but callers refuse its certificate.
     Expired,
     Closed,
-    /// A connected workload of its service has its address, as after a sidecar has enrolled again.
+    /// A connected workload has its address. One of another service counts only if it has connected from there.
     Replaced,
     Unreachable,
     /// It only makes calls, so it has no port to try. It may still be running.
@@ -62,7 +62,7 @@ pub(crate) async fn run(store: Store, traffic: Option<Arc<TrafficNode>>, stop: C
             let connected = connected(&reports);
             last_connected.extend(connected.iter().map(|id| (id.clone(), Instant::now())));
             last_connected.retain(|_, at| at.elapsed() < RECONNECT_LIMIT);
-            let mut dead = dead(&snapshot.state, &connected, &mut silent_since).await;
+            let mut dead = dead(&snapshot.state, &reports, &mut silent_since).await;
             let callers = reports.iter().flat_map(|it| &it.offline_callers);
             // The last calls of a sidecar that has just stopped are reported late.
             let callers = callers.filter(|id| !last_connected.contains_key(*id));
@@ -109,9 +109,11 @@ fn running_unseen(state: &State, id: &String) -> Option<(String, Registration)> 
 /// The new registrations of silent workloads.
 async fn dead(
     state: &State,
-    connected: &BTreeSet<String>,
+    reports: &[NodeReport],
     silent_since: &mut BTreeMap<String, Instant>,
 ) -> BTreeMap<String, Registration> {
+    let connected = connected(reports);
+    let occupied: BTreeSet<_> = reports.iter().flat_map(|it| &it.occupied).collect();
     let is_silent = |id: &String| {
         !connected.contains(id)
             && state.mesh.workloads.get(id).is_some_and(|it| it.state().is_running())
@@ -129,10 +131,9 @@ async fn dead(
         }
         if is_silent(id) {
             let silence = silent_since.entry(id.clone()).or_insert_with(Instant::now).elapsed();
-            let is_replaced = workload
-                .registration
-                .address
-                .is_some_and(|it| taken.contains(&(&workload.service, it)));
+            let is_replaced = workload.registration.address.is_some_and(|it| {
+                occupied.contains(&it) || taken.contains(&(&workload.service, it))
+            });
             probes.push(async move {
                 (
                     id,
@@ -165,8 +166,10 @@ async fn dead(
             );
         }
         let state = if is_dead { WorkloadState::Offline } else { stored.state };
+        // A firewall may keep only the new cluster from it, so callers go by their own members.
+        let is_restored = stored.is_restored && (!is_dead || probe == Probe::Unreachable);
         (is_dead || fault != stored.fault)
-            .then(|| (id.clone(), Registration { state, fault, ..stored.clone() }))
+            .then(|| (id.clone(), Registration { state, fault, is_restored, ..stored.clone() }))
     });
     changed.collect()
 }

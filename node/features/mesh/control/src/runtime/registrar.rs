@@ -61,6 +61,7 @@ fn outdated(mesh: &Mesh, state: &State) -> BTreeMap<String, Registration> {
             ports: if knows_all { status.ports.clone() } else { BTreeMap::new() },
             failing_pools: if knows_all { status.failing_pools.clone() } else { BTreeSet::new() },
             ca_generation: status.ca_generation.filter(|_| knows_all),
+            is_restored: false,
         };
         let is_outdated = *stored != wanted
             && stored.session <= wanted.session

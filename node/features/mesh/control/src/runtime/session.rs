@@ -21,8 +21,8 @@ use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep_until, timeout
 use tokio_rustls::server::TlsStream;
 use tokio_util::sync::CancellationToken;
 
-use super::Connected;
 use super::listener::Server;
+use super::{Connected, enrollment};
 
 /// How long a new session waits to learn whether this node's configuration is the latest.
 const BARRIER_LIMIT: Duration = Duration::from_secs(2);
@@ -54,14 +54,21 @@ pub(super) async fn serve(
     identity: &Identity,
     anonymous: impl Send,
 ) -> io::Result<()> {
-    let (port, source) =
-        (stream.get_ref().0.local_addr()?.port(), stream.get_ref().0.peer_addr()?.ip());
+    let (socket, tls) = stream.get_ref();
+    let (port, peer) = (socket.local_addr()?.port(), socket.peer_addr()?);
+    let name = tls.peer_certificates().and_then(|it| Identity::name_in(it.first()?));
+    let source = peer.ip().to_canonical();
     let mut channel = Channel::new(stream, SIDECAR_MESSAGE_MAX_BYTES, SILENCE_LIMIT);
     let FromSidecar::Status(status) = timeout(SILENCE_LIMIT, channel.receive()).await??? else {
         return Err(io::ErrorKind::InvalidData.into());
     };
     let is_current = server.store.status().has_quorum
         && matches!(timeout(BARRIER_LIMIT, server.store.read_barrier()).await, Ok(Ok(_)));
+    if let Some(name) = name.filter(|_| is_current)
+        && let Err((refusal, reason)) = enrollment::readmit(server, (identity, name), peer).await
+    {
+        return channel.send(&FromNode::Refused(refusal, reason)).await;
+    }
     let (snapshot, key) = (server.store.snapshot(), identity.workload.to_string());
     let workload = match admit(&snapshot.state, &key) {
         Ok(workload) => workload,
@@ -88,6 +95,7 @@ pub(super) async fn serve(
         session: number,
         status: bounded(status),
         certificate_expires_s: identity.not_after_s,
+        source,
         port,
         unreachable: None,
         replaced: replaced.clone(),

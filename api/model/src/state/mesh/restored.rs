@@ -1,0 +1,101 @@
+//! Keeps a restore from replacing the members that callers have with the older ones of the backup.
+//!
+//! Invariant: a caller takes a workload's membership from a restored cluster only after that cluster has learned it anew.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::resolve::SidecarConfig;
+use crate::base::resource::Resource;
+use crate::log::mesh::{MeshRegistry, RestoreTime, Workload, WorkloadState};
+use crate::spec::pool::{MemberSpec, PoolSpec};
+use crate::state::State;
+
+/// The workloads whose state a restored cluster knows.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Confirmed {
+    /// See [`RestoreTime::until_s`].
+    until_s: u64,
+    /// Their names, by the pools of their service.
+    pools: BTreeMap<String, BTreeSet<String>>,
+}
+
+impl MeshRegistry {
+    /// Marks the registry of a backup as restored at `at_s`.
+    pub fn mark_restored(&mut self, at_s: u64, certificate_lifetime_s: u64) {
+        let until_s = at_s + certificate_lifetime_s;
+        self.restored = Some(RestoreTime { at_s, until_s });
+        for workload in self.workloads.values_mut() {
+            let registration = &mut Arc::make_mut(workload).registration;
+            registration.is_restored = true;
+            // It has probably renewed its certificate since the backup.
+            if registration.state.is_running() {
+                registration.certificate_expires_s = until_s;
+            }
+        }
+    }
+}
+
+impl Workload {
+    fn is_confirmed(&self) -> bool {
+        let is_unheard = self.registration.is_restored || self.is_new();
+        !is_unheard || self.drained || self.state() == WorkloadState::Revoked
+    }
+}
+
+impl State {
+    /// The confirmed workloads of the services that `caller` calls. None unless the cluster was restored recently.
+    pub fn confirmed_for(&self, caller: &SidecarConfig, now_s: u64) -> Option<Confirmed> {
+        let until_s = self.mesh.restored.map(|it| it.until_s).filter(|it| now_s < *it)?;
+        let mut pools = BTreeMap::new();
+        for callee in caller.resources.mesh_services.iter() {
+            let service = callee.spec.port_of.as_ref().unwrap_or(&callee.name);
+            let all = self.mesh.workloads.values();
+            let confirmed = all.filter(|it| it.service == *service && it.is_confirmed());
+            let names: BTreeSet<_> = confirmed.map(|it| it.name.clone()).collect();
+            pools.extend(callee.spec.pools.iter().map(|pool| (pool.clone(), names.clone())));
+        }
+        Some(Confirmed { until_s, pools })
+    }
+}
+
+impl SidecarConfig {
+    /// This configuration with the members of `earlier` in place of those that are not confirmed. None if all count.
+    pub fn with_members_of(&self, earlier: &Self, now_s: u64) -> Option<Self> {
+        let confirmed = self.confirmed.as_ref().filter(|it| now_s < it.until_s)?;
+        let mut config = self.clone();
+        for (name, confirmed) in &confirmed.pools {
+            let pools = self.resources.pools.get(name).zip(earlier.resources.pools.get(name));
+            let Some((pool, earlier)) = pools else { continue };
+            if let Some(spec) = merge(&pool.spec, &earlier.spec, confirmed) {
+                let pool = Arc::new(Resource { spec, ..Resource::clone(pool) });
+                config.resources.pools = config.resources.pools.with(pool);
+            }
+        }
+        Some(config)
+    }
+}
+
+/// None if that leaves no member, because the backup's members are better than none.
+fn merge(pool: &PoolSpec, earlier: &PoolSpec, confirmed: &BTreeSet<String>) -> Option<PoolSpec> {
+    let select = |pool: &PoolSpec, is_confirmed: bool| -> Vec<(MemberSpec, bool)> {
+        let has_standby = pool.members.iter().any(|it| it.priority > 0);
+        let all = pool.members.iter();
+        let selected = all.filter(|it| confirmed.contains(&*it.name()) == is_confirmed);
+        selected.map(|it| (it.clone(), has_standby && it.priority == 0)).collect()
+    };
+    let (mut members, mut kept) = (select(pool, true), select(earlier, false));
+    kept.retain(|(old, _)| members.iter().all(|(new, _)| new.address != old.address));
+    members.extend(kept);
+    members.sort_by(|a, b| a.0.name.cmp(&b.0.name));
+    let has_standby = members.iter().any(|(_, is_standby)| *is_standby);
+    let members = members.into_iter().map(|(member, is_standby)| MemberSpec {
+        priority: u32::from(has_standby && !is_standby),
+        ..member
+    });
+    let priority_min_members = pool.priority_min_members.or(has_standby.then_some(1));
+    Some(PoolSpec { members: members.collect(), priority_min_members, ..pool.clone() })
+        .filter(|it| !it.members.is_empty())
+}

@@ -3,7 +3,8 @@
 //! Invariant: a listing without a usable instance removes no member, unless the member is in maintenance, is known to have
 //! stopped, or has lost its address to another instance.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use ballast_balance::DiscoveredMember;
@@ -15,6 +16,15 @@ use crate::listing::{Condition, Instance, Listing};
 
 /// How much longer a member that has left stays if an operator has taken it out of service. A drain waits for its requests.
 const HELD_TIME: Duration = Duration::from_secs(3_600);
+
+/// Two instances that are listed at one address for this long are one server under two names.
+const ALIAS_TIME: Duration = Duration::from_secs(30);
+
+/// The instances of all pools, by their address.
+pub(crate) type Occupants = BTreeMap<SocketAddr, BTreeSet<String>>;
+
+/// The other instances at the members' addresses. Each has the time when it appeared, until it counts as an alias.
+type Aliases = BTreeMap<(SocketAddr, String), Option<Instant>>;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Members {
@@ -31,6 +41,7 @@ pub(crate) struct Members {
     present: Vec<DiscoveredMember>,
     /// Each with the end of its drain, oldest first.
     leaving: Vec<(DiscoveredMember, Instant)>,
+    aliases: Aliases,
     is_empty: bool,
     ignored: Vec<Message>,
 }
@@ -59,7 +70,7 @@ impl Members {
                     && condition(member) != Some(Condition::Maintenance)
                     && !(self.has_others && condition(member) == Some(Condition::NotReady))
                     && !has_stopped(member)
-                    && !is_reused(member, listing)
+                    && !is_reused(member, listing, &self.aliases)
             });
             let kept: Vec<_> = kept.cloned().collect();
             self.is_empty |= !kept.is_empty();
@@ -77,10 +88,33 @@ impl Members {
             let is_broken = has_stopped(it) || condition(it) == Some(Condition::NotReady);
             (!is_broken || self.held.contains(&it.instance) && !has_stopped(it))
                 && !addresses.contains(&it.address)
-                && !is_reused(it, listing)
+                && !is_reused(it, listing, &self.aliases)
         });
         let excess_count = self.leaving.len().saturating_sub(service.instance_max_count as usize);
         self.leaving.drain(..excess_count);
+    }
+
+    pub(crate) fn add_occupants(&self, occupants: &mut Occupants) {
+        for member in &self.present {
+            occupants.entry(member.address).or_default().insert(member.instance.clone());
+        }
+    }
+
+    /// Notes the other instances at the addresses of the members that their source still lists.
+    pub(crate) fn note_aliases(&mut self, occupants: &Occupants, now: Instant) {
+        if self.is_empty {
+            return;
+        }
+        let before = std::mem::take(&mut self.aliases);
+        for member in &self.present {
+            let others = occupants.get(&member.address).into_iter().flatten();
+            for key in
+                others.filter(|it| **it != member.instance).map(|it| (member.address, it.clone()))
+            {
+                let since = before.get(&key).copied().unwrap_or(Some(now));
+                self.aliases.insert(key, since.filter(|it| now - *it < ALIAS_TIME));
+            }
+        }
     }
 
     /// Removes the members that `own` no longer lists, and whose address an instance in another listing has.
@@ -91,7 +125,7 @@ impl Members {
     ) {
         let is_kept = |member: &DiscoveredMember| {
             own.instances.iter().any(|it| it.name == member.instance)
-                || !others.clone().any(|it| is_reused(member, it))
+                || !others.clone().any(|it| is_reused(member, it, &self.aliases))
         };
         if self.is_empty {
             self.present.retain(is_kept);
@@ -194,9 +228,13 @@ impl Members {
 }
 
 /// Whether the member's clients would now reach another instance, which may be another team's.
-fn is_reused(member: &DiscoveredMember, listing: &Listing) -> bool {
-    let mut occupants =
-        listing.instances.iter().filter(|it| it.occupies(member.address)).peekable();
+fn is_reused(member: &DiscoveredMember, listing: &Listing, aliases: &Aliases) -> bool {
+    let is_alias = |it: &Instance| aliases.get(&(member.address, it.name.clone())) == Some(&None);
+    let mut occupants = listing
+        .instances
+        .iter()
+        .filter(|it| it.occupies(member.address) && !is_alias(it))
+        .peekable();
     occupants.peek().is_some() && occupants.all(|it| it.name != member.instance)
 }
 
@@ -280,6 +318,19 @@ mod tests {
         assert_eq!(after(&service, &[BOTH, &[], &[("b2", 1, NotReady)]]).1, "a2");
         assert_eq!(after(&service, &[BOTH, &[("a2", 2, Ready), ("b2", 1, Ready)]]).1, "a2");
         assert_eq!(after(&service, &[BOTH, &[("a3", 1, Ready)]]).1, "a3 a2-");
+    }
+
+    #[test]
+    fn a_service_that_has_shared_the_address_for_some_time_does_not_take_it() {
+        let (service, start) = (PoolService::new("s", "a"), Instant::now());
+        let occupants = [(([10, 0, 0, 1], 80).into(), ["b1".to_owned()].into())].into();
+        for (shared_time, member_count) in [(ALIAS_TIME / 2, 0), (ALIAS_TIME, 1)] {
+            let (mut members, _) = after(&service, &[&[("a1", 1, Ready)]]);
+            members.note_aliases(&occupants, start);
+            members.note_aliases(&occupants, start + shared_time);
+            members.update(&service, &listing(&[("b1", 1, Ready)]), start + shared_time);
+            assert_eq!(members.all().len(), member_count);
+        }
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Keeps the members in the state directory, so that a node that restarts while a source is down still has them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -16,17 +16,26 @@ const NAME: &str = "discovered-members.json";
 /// The name, address and weight of an instance.
 type Instance = (String, SocketAddr, u16);
 
+/// Services by their pool and key.
+pub(crate) type Services = BTreeSet<(String, String)>;
+
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 struct Document {
     /// By pool and service.
     pools: BTreeMap<String, BTreeMap<String, Vec<Instance>>>,
+    /// The services of sources that have local addresses.
+    local: Services,
 }
 
-/// A file that cannot be read counts as empty.
-pub(crate) fn load(state_dir: &Path) -> DiscoveredMap {
+/// A file that cannot be read counts as empty. `is_successor` says whether the process that wrote it is still running.
+pub(crate) fn load(state_dir: &Path, is_successor: bool) -> DiscoveredMap {
     let bytes = std::fs::read(state_dir.join(NAME)).unwrap_or_default();
-    let document: Document = serde_json::from_slice(&bytes).unwrap_or_default();
+    let mut document: Document = serde_json::from_slice(&bytes).unwrap_or_default();
+    // While no process was watching, another container may have taken a member's address.
+    for (pool, key) in document.local.iter().filter(|_| !is_successor) {
+        document.pools.get_mut(pool).and_then(|it| it.remove(key));
+    }
     let member = |(instance, address, weight)| DiscoveredMember {
         instance,
         address,
@@ -41,19 +50,23 @@ pub(crate) fn load(state_dir: &Path) -> DiscoveredMap {
     Arc::new(pools.collect())
 }
 
-/// Writes the members whenever they change.
-pub(crate) async fn keep(state_dir: PathBuf, mut members: watch::Receiver<DiscoveredMap>) {
+/// Writes the members whenever they change. `local` returns the services of sources that have local addresses.
+pub(crate) async fn keep(
+    state_dir: PathBuf,
+    mut members: watch::Receiver<DiscoveredMap>,
+    local: impl Fn() -> Services,
+) {
     while members.changed().await.is_ok() {
         let (pools, state_dir) = (Arc::clone(&members.borrow_and_update()), state_dir.clone());
-        let written = spawn_blocking(move || write(&state_dir, &pools)).await;
+        let document = Document { local: local(), ..Document::default() };
+        let written = spawn_blocking(move || write(&state_dir, document, &pools)).await;
         if let Err(error) = written.unwrap_or_else(|error| Err(io::Error::other(error))) {
             tracing::warn!(%error, "cannot store the discovered members");
         }
     }
 }
 
-fn write(state_dir: &Path, pools: &DiscoveredMap) -> io::Result<()> {
-    let mut document = Document::default();
+fn write(state_dir: &Path, mut document: Document, pools: &DiscoveredMap) -> io::Result<()> {
     for (pool, services) in pools.iter() {
         for (key, members) in services.iter() {
             let present = members.iter().filter(|it| !it.is_leaving);

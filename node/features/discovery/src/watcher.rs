@@ -16,7 +16,7 @@ use tokio::task::AbortHandle;
 use tokio::time::sleep_until;
 
 use crate::feed::{Feed, FeedKey, FeedState};
-use crate::members::Members;
+use crate::members::{Members, Occupants};
 use crate::relay::Relayed;
 use crate::sources::Source;
 use crate::stored;
@@ -37,6 +37,8 @@ pub struct Watcher {
 struct Report {
     sources: Vec<DiscoveryStatus>,
     feeds: Vec<FeedState>,
+    /// The services of sources that have local addresses.
+    local: stored::Services,
     has_queried_all: bool,
 }
 
@@ -56,8 +58,6 @@ struct Entry {
 
 struct Task {
     keys: ClusterKey,
-    /// Whether the process that stored the members was still running when this one started.
-    is_successor: bool,
     wake: Arc<Notify>,
     feeds: BTreeMap<FeedKey, Feed>,
     /// By pool and [`PoolService::key`].
@@ -71,12 +71,14 @@ impl Watcher {
     /// `is_successor` says whether this process takes over from a running one, as in a reload.
     pub fn start(keys: ClusterKey, state_dir: &Path, is_successor: bool) -> Self {
         let (snapshot, snapshots) = watch::channel(Arc::default());
-        let (sender, members) = watch::channel(stored::load(state_dir));
+        let (sender, members) = watch::channel(stored::load(state_dir, is_successor));
         let (reporter, report) = watch::channel(Report::default());
         let (feeds, entries, wake) = Default::default();
-        let task =
-            Task { keys, is_successor, wake, feeds, entries, members: sender, report: reporter };
-        let keep = stored::keep(state_dir.to_owned(), members.clone());
+        let task = Task { keys, wake, feeds, entries, members: sender, report: reporter };
+        let reported = report.clone();
+        let keep = stored::keep(state_dir.to_owned(), members.clone(), move || {
+            reported.borrow().local.clone()
+        });
         let (relayed, inbox) = mpsc::channel(1);
         let task = tokio::spawn(async { tokio::join!(task.run(snapshots, inbox), keep) });
         Self { snapshot, members, report, relayed, task: task.abort_handle() }
@@ -188,12 +190,8 @@ impl Task {
                     (pool.name.clone(), service.key()),
                     (service.source.clone(), source.query_for(service)),
                 );
-                // While no process was watching, another container may have taken a member's address.
-                let is_outdated = !self.is_successor && source.has_local_addresses();
-                let stored = || {
-                    let members = published.get(&key.0)?.get(&key.1).filter(|_| !is_outdated);
-                    members.cloned().map(Members::remembered)
-                };
+                let stored =
+                    || published.get(&key.0)?.get(&key.1).cloned().map(Members::remembered);
                 // An entry whose tags, port or source were edited keeps its members until the source responds.
                 let mut of_pool = entries
                     .range((pool.name.clone(), String::new())..)
@@ -287,6 +285,11 @@ impl Task {
                 &others.filter_map(|(_, it)| it.0.as_ref()?.as_deref().ok()),
             );
         }
+        let mut occupants = Occupants::new();
+        let all = self.entries.values().flat_map(|it| &it.members);
+        all.for_each(|it| it.add_occupants(&mut occupants));
+        let all = self.entries.values_mut().flat_map(|it| &mut it.members);
+        all.for_each(|it| it.note_aliases(&occupants, now));
         self.entries.values_mut().filter_map(|it| it.members.as_mut()?.expire(now)).min()
     }
 
@@ -347,8 +350,13 @@ impl Task {
         }
         let sources = sources.into_values().collect();
         let feeds = self.feeds.iter().map(|(key, feed)| feed.state(key)).collect();
+        let is_local =
+            |it: &Entry| self.feeds.get(&it.feed).is_some_and(|it| it.source.has_local_addresses());
+        let local =
+            self.entries.iter().filter(|it| is_local(it.1)).map(|it| it.0.clone()).collect();
         self.report.send_modify(|it| {
-            *it = Report { sources, feeds, has_queried_all: it.has_queried_all || !is_waiting }
+            *it =
+                Report { sources, feeds, local, has_queried_all: it.has_queried_all || !is_waiting }
         });
     }
 }

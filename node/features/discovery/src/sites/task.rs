@@ -11,7 +11,7 @@ use axum::{Json, Router};
 use ballast_api::context::app::App;
 use ballast_clock::now_ms;
 use ballast_model::discovery::DiscoveryStatus;
-use ballast_model::{Command, CommandBody, Config, Edit, NodeRole, Origin, Outcome};
+use ballast_model::{Command, CommandBody, Config, Edit, EditAction, NodeRole, Origin, Outcome};
 use futures_util::future::join_all;
 use tokio::time::sleep;
 
@@ -77,8 +77,14 @@ async fn reconcile(app: &App, before: &Round) -> Round {
 /// Returns whether the log accepts entries. The next round repeats what has failed.
 async fn write(app: &App, service: &str, edits: Vec<Edit>) -> bool {
     let origin = Origin { actor: format!("node/{}", app.store.node_name()), ..Origin::default() };
+    let note = match edits.iter().all(|it| matches!(it.action, EditAction::Delete { .. })) {
+        true => format!(
+            "deleted, because no container has labels for service {service} that are allowed"
+        ),
+        false => format!("from the labels of service {service}"),
+    };
     let mut command = Command::new(origin, now_ms(), CommandBody::Edit { edits });
-    command.note = Some(format!("the labels of service {service} have changed"));
+    command.note = Some(note);
     let outcome = app.store.propose(command).await;
     match &outcome {
         Ok(Outcome::Rejected { rejection }) => {

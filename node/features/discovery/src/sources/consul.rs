@@ -22,6 +22,8 @@ const WAIT: Duration = Duration::from_secs(10);
 const SHORT_WAIT: Duration = Duration::from_secs(1);
 /// How long a node is checked for reused ports after an instance has left it, because that member may still have sessions.
 const VACATED_TIME: Duration = Duration::from_secs(600);
+/// Most of those nodes that are queried at once. Consul limits the connections of one client.
+const QUERY_MAX_COUNT: usize = 4;
 /// Most nodes that are checked for reused ports, and most concurrent lookups of host names.
 const NODE_MAX_COUNT: usize = 32;
 
@@ -149,11 +151,14 @@ impl Client<'_> {
 
     /// Everything that is registered on the nodes that instances have left, as entries of no service.
     async fn neighbors(&self) -> Vec<Entry> {
-        let mut entries = Vec::new();
-        for name in self.vacated.keys() {
+        let queries = self.vacated.keys().map(|name| {
             let target = format!("/v1/catalog/node/{}?{}", encoded(name), self.datacenter());
-            let found = self.endpoint.get::<Option<NodeServices>>(&target, Duration::ZERO).await;
-            let Ok((found, _)) = found else { break };
+            async move { self.endpoint.get::<Option<NodeServices>>(&target, Duration::ZERO).await }
+        });
+        let queries: Vec<_> = queries.collect();
+        let (mut responses, mut entries) =
+            (stream::iter(queries).buffered(QUERY_MAX_COUNT), Vec::new());
+        while let Some(Ok((found, _))) = responses.next().await {
             for NodeServices { node, services } in found.into_iter() {
                 let entry = |it| Entry {
                     node: node.clone(),

@@ -204,7 +204,8 @@ async fn expect_rollback(change: impl FnOnce(&mut Value)) -> Result<()> {
         client.unconfirmed().await.is_ok_and(|it| it.is_empty())
     })
     .await?;
-    pair.expect_problem("change_failed_check", Some("listed no instance")).await?;
+    pair.expect_problem("change_failed_check", Some("pools/shop failed, or listed no instance"))
+        .await?;
     expect_no_loss(load).await
 }
 
@@ -233,6 +234,9 @@ async fn a_canary_needs_instances_of_its_own_that_consul_still_lists() -> Result
     deregister(&consul, "shared").await?;
     wait_for("the rollout to start", LIMIT, async || pair.ctl(start).await.is_ok()).await?;
     shows("rollout status shop -o json", "\"running\"").await?;
+    register(&consul, "shop", "shared", canary).await?;
+    pair.expect_problem("rollout_shared_member", Some(&canary.to_string())).await?;
+    deregister(&consul, "shared").await?;
     deregister(&consul, "c").await?;
     pair.expect_problem("rollout_canary_down", Some("next")).await
 }
@@ -380,6 +384,29 @@ async fn containers_leave_when_docker_shuts_down_and_return_with_it() -> Result<
     pair.expect_members(&["one", "two"]).await?;
     pair.expect_problem("discovery_empty", None).await?;
     expect_no_loss(pair.load().await?).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Podman and root; run `cargo xtask discovery`"]
+async fn containers_are_kept_across_a_reload_but_not_across_a_restart() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let mut podman = Podman::start(&lab.host("podman", 40)?)?;
+    let mut pair = Pair::start(&lab, json!({ "type": "docker", "url": podman.url() })).await?;
+    for name in ["a", "b"] {
+        podman.run_origin(name, &["--label=ballast.service=shop"]).await?;
+    }
+    pair.expect_members(&["a", "b"]).await?;
+    podman.service.take().context("it runs")?.kill()?;
+    pair.cluster.nodes[0].upgrade(LIMIT).await?;
+    pair.expect_members(&["a", "b"]).await?;
+    podman.run("stop --time=1 a").await?;
+    pair.expect_members(&["b"]).await.context("the new process probes them too")?;
+    pair.cluster.nodes[0].stop_service(LIMIT).await?;
+    pair.cluster.nodes[0].start()?;
+    pair.cluster.nodes[0].wait_ready(LIMIT).await?;
+    pair.expect_members(&[]).await.context("another container may have the address by now")?;
+    podman.resume()?;
+    pair.expect_members(&["b"]).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

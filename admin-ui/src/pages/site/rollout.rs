@@ -156,7 +156,7 @@ fn progress(rollout: &Rollout) -> AnyView {
             let cause = match rollout.comparison.unwrap_or_default() {
                 it if it.is_canary_down => say!("Pool {canary} had no available member.", canary),
                 it if it.is_canary_slow => say!("Pool {canary} was too slow.", canary),
-                _ => say!("Pool {canary} had too many errors.", canary),
+                _ => say!("Pool {canary} had too many errors, 4xx or 3xx responses.", canary),
             };
             (State::Bad, tr!("Rolled back"), format!("{cause} {}", back()))
         }
@@ -181,7 +181,7 @@ fn table(rollout: &Rollout, comparison: PoolComparison) -> AnyView {
             <tr>
                 <th scope="row">{pool.to_owned()}</th>
                 <td class="number">{format::count(it.request_count)}</td>
-                <td class="number">{format!("{:.2}%", it.error_percent())}</td>
+                {it.percents().map(|it| view! { <td class="number">{format!("{it:.2}%")}</td> })}
                 <td class="number">{format::duration(it.average_us)}</td>
             </tr>
         }
@@ -194,6 +194,8 @@ fn table(rollout: &Rollout, comparison: PoolComparison) -> AnyView {
         (tr!("Pool"), ""),
         (tr!("Requests"), "number"),
         (tr!("Error rate"), "number"),
+        ("4xx", "number"),
+        ("3xx", "number"),
         (tr!("Average response time"), "number"),
     ];
     view! { <Table caption=tr!("Comparison of the two pools") heads>{rows}</Table> }.into_any()

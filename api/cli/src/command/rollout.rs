@@ -217,9 +217,11 @@ fn summary(rollout: &rollout::Rollout) -> String {
         RolloutState::Promoted => format!("promoted: pool {canary} gets all new clients"),
         RolloutState::RolledBack => {
             let cause = match rollout.comparison.unwrap_or_default() {
-                it if it.is_canary_down => "had no available member",
+                it if it.is_canary_down => {
+                    "had no available member, or no healthy instance in its discovery source"
+                }
                 it if it.is_canary_slow => "was too slow",
-                _ => "had too many errors",
+                _ => "had too many errors, 4xx or 3xx responses",
             };
             format!(
                 "rolled back at {step}, because pool {canary} {cause}: pool {stable} gets all traffic"
@@ -232,11 +234,21 @@ fn summary(rollout: &rollout::Rollout) -> String {
 
 fn comparison(rollout: &rollout::Rollout) -> Option<Table> {
     let comparison = rollout.comparison?;
-    let mut table = Table::new(&["ROLE", "POOL", "REQUESTS", "ERRORS", "AVERAGE TIME"]);
+    let mut table =
+        Table::new(&["ROLE", "POOL", "REQUESTS", "ERRORS", "4XX", "3XX", "AVERAGE TIME"]);
     let mut row = |role: &str, pool: &str, it: PoolMeasurement| {
-        let errors = format!("{} ({:.2}%)", it.error_count, it.error_percent());
+        let [errors, client_errors, redirects] = it.percents().map(|it| format!("{it:.2}%"));
+        let errors = format!("{} ({errors})", it.error_count);
         let time = format!("{:.1} ms", it.average_us as f64 / 1_000.0);
-        let cells = [role.to_owned(), pool.to_owned(), it.request_count.to_string(), errors, time];
+        let cells = [
+            role.to_owned(),
+            pool.to_owned(),
+            it.request_count.to_string(),
+            errors,
+            client_errors,
+            redirects,
+            time,
+        ];
         table.row(cells.map(Into::into).into());
     };
     row("stable", &rollout.stable_pool, comparison.stable);

@@ -3,11 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Config;
+use crate::PoolService;
 use crate::base::resource::ResourceRef;
 use crate::config::edits::{Edit, EditAction};
 use crate::config::rejection::Rejection;
 
 impl Config {
+    /// Whether both name the same service of the same server, perhaps through different discovery sources.
+    pub fn is_same_service(&self, one: &PoolService, other: &PoolService) -> bool {
+        let url = |name: &str| self.discovery_sources.get(name).map(|it| &it.spec.url);
+        one.service == other.service && url(&one.source) == url(&other.source)
+    }
+
     /// Every resource that refers to `target`.
     pub fn referrers(&self, target: &ResourceRef) -> Vec<ResourceRef> {
         let mut found = Vec::new();

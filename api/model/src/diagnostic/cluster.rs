@@ -2,10 +2,12 @@
 
 use super::Subject;
 use super::phrase::{Phrase, clauses, duration, if_any, join, list, term};
+use super::rollout::figures;
 use crate::base::kind::Kind;
 use crate::base::message::Message;
 use crate::base::reason::CheckFailure;
 use crate::base::words::counted;
+use crate::spec::site::rollout::PoolMeasurement;
 
 diagnoses! {
     /// What is wrong with the cluster or one of its nodes.
@@ -168,38 +170,43 @@ diagnoses! {
         }
         says "change {change} by {actor} was not confirmed and was rolled back by {undone_by} (change \
             {undone_index}){overwritten}{left}{kept}",
-            kept = if_any(kept, |names| phrase!("; other people's later edits to these resources were kept: {names}", names)),
+            kept = if_any(kept, |names| phrase!("; later edits to these resources by other users or by a rollout were kept: {names}", names)),
             overwritten = if_any(overwritten, |names| {
                 phrase!("; later changes to these resources were also rolled back: {names}", names)
             }),
             left = if_any(left, |names| phrase!("; kept because other resources use them: {names}", names));
         /// A change with `auto_confirm` did not pass its check. `cause` is `errors`, `latency`, `traffic`, `inconclusive`,
-        /// `hanging`, `silent_node`, `discovery`, `unavailable`, `pending_removal` or `mesh`.
+        /// `hanging`, `silent_node`, `discovery`, `unavailable`, `untried`, `pending_removal` or `mesh`.
         ChangeFailedCheck(Warning, "change_failed_check") {
             change: u64,
             actor: String,
             cause: CheckFailure,
             resource: String,
-            request_count: u64,
-            error_count: u64,
-            average_ms: u64,
-            earlier_request_count: u64,
-            earlier_error_count: u64,
-            earlier_average_ms: u64,
+            before: PoolMeasurement,
+            after: PoolMeasurement,
         }
-        says "change {change} by {actor} did not pass its check and was rolled back, because {why}; since the change, {error_count} of \
-            {request_count} requests failed and they took {average_ms} ms on average, compared with {earlier_error_count} of \
-            {earlier_request_count} and {earlier_average_ms} ms before it",
+        says "change {change} by {actor} did not pass its check and was rolled back, because {why}{measured}",
+            measured = match cause {
+                CheckFailure::Errors | CheckFailure::Latency | CheckFailure::Traffic | CheckFailure::Inconclusive => phrase!(
+                    "; the check measured {after} after the change, and {before} before it",
+                    after = figures(after),
+                    before = figures(before)
+                ),
+                _ => Phrase::default(),
+            },
             why = match cause {
                 CheckFailure::Errors => phrase!("more requests to {resource} failed", resource),
+                CheckFailure::Latency if after.average_us <= before.average_us => {
+                    phrase!("most requests to {resource} took longer, which the averages hide", resource)
+                }
                 CheckFailure::Latency => phrase!("requests to {resource} took longer", resource),
                 CheckFailure::Traffic => phrase!("clearly fewer requests to {resource} succeeded", resource),
                 CheckFailure::Inconclusive => phrase!("there was too little traffic to tell"),
-                CheckFailure::Hanging => phrase!("many requests were still waiting for a response"),
+                CheckFailure::Hanging => phrase!("many requests to {resource} were still waiting for a response", resource),
                 CheckFailure::SilentNode => phrase!("a node did not report its traffic"),
-                CheckFailure::Discovery => phrase!("a discovery source failed, or listed no instance for a pool"),
-                CheckFailure::Unavailable => phrase!("it sends requests to a pool whose members are all unavailable or failing"),
-                CheckFailure::Untried => phrase!("clients stayed on draining members, so the new members got too few requests"),
+                CheckFailure::Discovery => phrase!("a discovery source of {resource} failed, or listed no instance", resource),
+                CheckFailure::Unavailable => phrase!("all members of {resource} were unavailable or failing", resource),
+                CheckFailure::Untried => phrase!("clients stayed on draining members of {resource}, so the new members got too few requests", resource),
                 CheckFailure::PendingRemoval => phrase!("it would have removed a site or a domain from labels later"),
                 CheckFailure::Mesh => phrase!("calls in the service mesh are not measured"),
             };

@@ -1,7 +1,9 @@
 //! Rollouts that were rolled back, or that cannot continue.
 
 use super::Subject;
+use super::phrase::Phrase;
 use crate::base::kind::Kind;
+use crate::spec::site::rollout::PoolMeasurement;
 
 diagnoses! {
     /// What has stopped a rollout.
@@ -12,21 +14,18 @@ diagnoses! {
             site: String,
             pool: String,
             is_slow: bool,
-            request_count: u64,
-            error_count: u64,
-            average_ms: u64,
-            stable_request_count: u64,
-            stable_error_count: u64,
-            stable_average_ms: u64,
+            canary: PoolMeasurement,
+            stable: PoolMeasurement,
         }
         about Subject::new(Kind::Site, site);
-        says "site {site}: the rollout to pool {pool} was rolled back, because {cause}; {error_count} of its \
-              {request_count} requests failed and responses took {average_ms} ms on average, compared with \
-              {stable_error_count} of {stable_request_count} and {stable_average_ms} ms in the stable pool",
+        says "site {site}: the rollout to pool {pool} was rolled back, because {cause}; it had {canary}; the stable pool had {stable}",
             cause = match is_slow {
+                true if canary.average_us <= stable.average_us => phrase!("most of its responses were too slow, which the averages hide"),
                 true => phrase!("its responses were too slow"),
-                false => phrase!("too many of its requests failed"),
-            };
+                false => phrase!("too few of its requests succeeded"),
+            },
+            canary = figures(canary),
+            stable = figures(stable);
 
         /// A canary has lost all its members. The problem lasts for a day, or until the rollout is finished.
         CanaryDown(Warning, "rollout_canary_down") { site: String, pool: String }
@@ -45,6 +44,18 @@ diagnoses! {
         says "site {site}: pool {stable_pool} has no available member on at least one node, so pool {pool} gets all traffic \
               there, and the rollout can neither continue nor roll back";
 
+        /// Both pools of a rollout select the same discovered instance. The rollout does not begin or continue meanwhile.
+        SharedMember(Warning, "rollout_shared_member") { site: String, pool: String, stable_pool: String, member: String }
+        about Subject::new(Kind::Site, site);
+        says "site {site}: pool {stable_pool} also selects {member} of pool {pool}, so the rollout cannot compare them, and a \
+              rollback leaves that member in service; give each pool its own service or tags";
+
+        /// The rollback of a change that awaits confirmation would return clients to a pool that has no available member.
+        NoWayBack(Warning, "rollback_target_down") { change: u64, pool: String }
+        about Subject::new(Kind::Pool, pool);
+        says "pool {pool} has no available member, and gets its clients back if change {change} is rolled back; confirm the \
+              change, or start the pool's servers";
+
         /// A canary gets traffic while the cluster has no quorum.
         Frozen(Warning, "rollout_frozen") { site: String, pool: String }
         about Subject::new(Kind::Site, site);
@@ -57,4 +68,22 @@ diagnoses! {
         says "site {site}: the rollout to pool {pool} needs more traffic to compare the pools; wait, advance it or \
               abort it";
     }
+}
+
+pub(super) fn figures(measured: &PoolMeasurement) -> Phrase {
+    let PoolMeasurement {
+        request_count,
+        error_count,
+        client_error_count,
+        redirect_count,
+        average_us,
+    } = *measured;
+    phrase!(
+        "{request_count} requests (errors: {error_count}, 4xx: {client_error_count}, 3xx: {redirect_count}, average time: {average_ms} ms)",
+        request_count,
+        error_count,
+        client_error_count,
+        redirect_count,
+        average_ms = average_us / 1_000
+    )
 }

@@ -12,7 +12,7 @@ use crate::spec::site::rollout::PoolComparison;
 pub struct FailedCheck {
     /// What the measurements showed.
     pub cause: CheckFailure,
-    /// The site or virtual server that was measured. Absent for the sum of all that the change affects.
+    /// The site, virtual server or pool that failed the check. Absent for the sum of all that the change affects.
     pub resource: Option<ResourceRef>,
     /// The traffic before the change (`stable`) and after it (`canary`).
     pub comparison: PoolComparison,

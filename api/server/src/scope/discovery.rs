@@ -2,7 +2,7 @@
 
 use ballast_model::resource::Labels;
 use ballast_model::spec::discovery_source::CONTROLLER;
-use ballast_model::{AnyResource, Config, FieldErrors, message};
+use ballast_model::{AnyResource, Config, FieldErrors, Kind, PoolService, message};
 
 use crate::base::controlled::LABEL;
 
@@ -14,37 +14,48 @@ pub(super) fn check_services(
     is: &AnyResource,
     errors: &mut FieldErrors,
 ) {
-    let AnyResource::Pool(pool) = is else { return };
+    if config.discovery_sources.is_empty() {
+        return;
+    }
     let is_from_labels = |labels: &Labels| labels.get(LABEL).is_some_and(|it| it == CONTROLLER);
     let sites = || config.sites.iter().filter(|it| is_from_labels(&it.labels));
     let canaries = sites().flat_map(|it| &it.spec.rollout).filter(|it| it.state.is_active());
     let used = sites().map(|it| &it.spec.pool).chain(canaries.map(|it| &it.settings.pool));
     let created = config.pools.iter().filter(|it| is_from_labels(&it.labels));
-    let others = used.filter_map(|it| config.pools.get(it)).chain(created);
-    let taken: Vec<_> =
-        others.filter(|it| it.name != pool.name).flat_map(|it| &it.spec.services).collect();
-    for (index, service) in pool.spec.services.iter().enumerate() {
-        let is_kept =
-            matches!(was, Some(AnyResource::Pool(it)) if it.spec.services.contains(service));
-        let url = |name: &str| config.discovery_sources.get(name).map(|it| &it.spec.url);
-        let has_site = taken
-            .iter()
-            .any(|it| it.service == service.service && url(&it.source) == url(&service.source));
-        if has_site && !is_kept {
-            errors.at(&format!("/spec/services/{index}/service"), "outside_scope", || {
-                message!(
-                    "scope.label_service",
-                    "belongs to a site that container labels have created"
-                )
-            });
+    let taken: Vec<_> = used.filter_map(|it| config.pools.get(it)).chain(created).collect();
+    let has_site = |pool: &str, service: &PoolService| {
+        let mut others = taken.iter().filter(|it| it.name != pool).flat_map(|it| &it.spec.services);
+        others.any(|it| config.is_same_service(it, service))
+    };
+    let mut refuse = |pointer: &str| {
+        errors.at(pointer, "outside_scope", || {
+            message!("scope.label_service", "belongs to a site that container labels have created")
+        });
+    };
+    if let AnyResource::Pool(pool) = is {
+        for (index, service) in pool.spec.services.iter().enumerate() {
+            let is_kept =
+                matches!(was, Some(AnyResource::Pool(it)) if it.spec.services.contains(service));
+            if !is_kept && has_site(&pool.name, service) {
+                refuse(&format!("/spec/services/{index}/service"));
+            }
+        }
+    }
+    // A pool may have named the service before its site existed.
+    let before = was.map(|it| it.to_draft().references()).unwrap_or_default();
+    for reference in is.to_draft().references().iter().filter(|it| it.target.kind == Kind::Pool) {
+        let is_new = before.iter().all(|it| it.target != reference.target);
+        let pool = config.pools.get(&reference.target.name).filter(|_| is_new);
+        if pool.is_some_and(|pool| pool.spec.services.iter().any(|it| has_site(&pool.name, it))) {
+            refuse(&reference.pointer);
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use ballast_model::Edit;
     use ballast_model::json::read_draft;
-    use ballast_model::{Edit, Kind};
     use serde_json::json;
 
     use super::*;
@@ -70,15 +81,21 @@ mod tests {
             pool("docs2", "next"),
             pool("copy", "next"),
             pool("blog", "blog"),
+            (
+                Kind::Site,
+                json!({ "name": "team", "spec": { "domains": ["team.test"], "virtual_servers": ["http"], "pool": "copy" } }),
+            ),
         ];
         let edits = documents.map(|(kind, it)| {
             let uid = it["name"].as_str().unwrap().to_owned();
             Edit::put(read_draft(kind, it, "").unwrap(), uid)
         });
         let config = Config::default().edited(&edits, 1, 1).unwrap();
-        for (name, is_allowed) in [("copy", false), ("blog", true)] {
+        for (kind, name, is_allowed) in
+            [(Kind::Pool, "copy", false), (Kind::Pool, "blog", true), (Kind::Site, "team", false)]
+        {
             let mut errors = FieldErrors::default();
-            check_services(&config, None, &config.resource(Kind::Pool, name).unwrap(), &mut errors);
+            check_services(&config, None, &config.resource(kind, name).unwrap(), &mut errors);
             assert_eq!(errors.is_empty(), is_allowed, "{name}");
         }
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use ballast_model::diagnostic::{ServingProblem, Severity, SiteProblem};
 use ballast_model::ha::{GroupState, GroupStatus};
 use ballast_model::status::{NodeReport, NodeStatus, Outcomes, Trouble, Verdict};
-use ballast_model::{Config, Diagnostic, Kind};
+use ballast_model::{Config, Diagnostic, Kind, ResourceRef};
 
 use super::members::observers;
 
@@ -107,7 +107,11 @@ fn problem(
     let is_out_of_service = match kind {
         Kind::Site => !config.sites.get(name)?.spec.is_serving(),
         Kind::VirtualServer => config.virtual_servers.get(name).is_some_and(|it| !it.spec.enabled),
-        _ => false,
+        // After a rollback, its last requests time out.
+        _ => {
+            let pool = ResourceRef { kind, name: name.to_owned() };
+            config.pools.get(name).is_some() && config.referrers(&pool).is_empty()
+        }
     };
     let name = name.to_owned();
     Some(match (kind, verdict.trouble) {

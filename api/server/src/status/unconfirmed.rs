@@ -84,12 +84,8 @@ fn failed_check(undone: &UndoneChange) -> Option<ClusterProblem> {
         actor: undone.actor.clone(),
         cause: *cause,
         resource: resource.as_ref().map(ToString::to_string).unwrap_or_default(),
-        request_count: comparison.canary.request_count,
-        error_count: comparison.canary.error_count,
-        average_ms: comparison.canary.average_us / 1_000,
-        earlier_request_count: comparison.stable.request_count,
-        earlier_error_count: comparison.stable.error_count,
-        earlier_average_ms: comparison.stable.average_us / 1_000,
+        before: comparison.stable,
+        after: comparison.canary,
     })
 }
 

@@ -107,7 +107,9 @@ pub(crate) fn decide(settings: &RolloutSettings, sample: &Sample) -> Verdict {
     // A pool that fails or redirects many of its requests is often fast, so its response time is no yardstick.
     let is_repair = levels[1].0.error_increase(FAIL_Z).1 < -REFUSAL_LIMIT
         || levels[2].0.error_increase(FAIL_Z).1 < -REDIRECT_LIMIT;
-    if !is_repair && sample.duration_s >= WARM_UP_S.min(step_s) && excess_us > FAIL_Z * error_us {
+    let is_slow = excess_us > FAIL_Z * error_us
+        || sample.is_mostly_slower(settings.max_latency_increase_percent);
+    if !is_repair && sample.duration_s >= WARM_UP_S.min(step_s) && is_slow {
         return Verdict::TooSlow;
     }
     let is_within_limits = levels.iter().all(|(it, limit)| it.error_increase(PASS_Z).1 < *limit)
@@ -152,11 +154,9 @@ impl Sample {
         canary as f64 > WAITING_SLACK_COUNT + 3.0 * usual + share * self.canary.request_count as f64
     }
 
-    /// The evidence. It counts 4xx or 3xx responses as errors if the canary has clearly too many of them.
+    /// The evidence.
     pub(crate) fn comparison(&self) -> PoolComparison {
-        let exceeded =
-            self.levels(0.0).into_iter().skip(1).find(|(it, limit)| it.exceeds(*limit, FAIL_Z));
-        let Self { duration_s, stable, canary } = exceeded.map_or(*self, |it| it.0);
+        let Self { duration_s, stable, canary } = *self;
         let mut comparison = PoolComparison::default();
         comparison.duration_s = duration_s;
         (comparison.stable, comparison.canary) = (stable.measurement(), canary.measurement());
@@ -193,6 +193,19 @@ impl Sample {
         )
     }
 
+    /// Whether most of the canary's responses exceed the limit even when it is applied to the stable pool's 90th percentile.
+    /// A few very slow responses can raise the stable pool's average enough to hide that.
+    fn is_mostly_slower(&self, increase_percent: u32) -> bool {
+        let bounds = self.stable.percentile_bucket(0.9).zip(self.canary.percentile_bucket(0.5));
+        let bounds = bounds.and_then(|(stable, canary)| {
+            upper_bound_us(stable).zip(upper_bound_us(canary.checked_sub(1)?))
+        });
+        bounds.is_some_and(|(stable_us, canary_us)| {
+            canary_us as f64
+                > stable_us as f64 * (1.0 + f64::from(increase_percent) / 100.0) + SLACK_US
+        })
+    }
+
     /// How far the canary's average response time is above its limit, and the standard error of that, in µs.
     fn time_excess(&self, increase_percent: u32) -> (f64, f64) {
         let (stable, canary) = (&self.stable, &self.canary);
@@ -222,6 +235,8 @@ impl Counts {
         let mut measurement = PoolMeasurement::default();
         (measurement.request_count, measurement.error_count) =
             (self.request_count, self.error_count);
+        (measurement.client_error_count, measurement.redirect_count) =
+            (self.refused_count, self.redirect_count);
         measurement.average_us = self.average_us() as u64;
         measurement
     }
@@ -241,6 +256,15 @@ impl Counts {
 
     fn timed_count(&self) -> f64 {
         self.buckets.iter().map(|it| *it as f64).sum::<f64>().max(1.0)
+    }
+
+    /// The bucket that contains the response time below which this `share` lies.
+    fn percentile_bucket(&self, share: f64) -> Option<usize> {
+        let mut left = share * self.timed_count();
+        self.buckets.iter().position(|count| {
+            left -= *count as f64;
+            left <= 0.0
+        })
     }
 
     fn average_us(&self) -> f64 {

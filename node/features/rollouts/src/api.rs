@@ -1,7 +1,5 @@
 //! The routes that start, show and control the rollout of a site.
 
-use std::collections::BTreeSet;
-
 use axum::http::{Method, StatusCode};
 use ballast_api::base::failure::{self, Answer, Failure};
 use ballast_api::base::schema::{schema, schema_of};
@@ -12,12 +10,14 @@ use ballast_api::peers::reports::reports;
 use ballast_clock::now_ms;
 use ballast_model::spec::policy::Action;
 use ballast_model::spec::site::rollout::{Rollout, RolloutAction, RolloutSettings, RolloutState};
-use ballast_model::status::{NodeReport, NodeStatus};
+use ballast_model::status::NodeStatus;
 use ballast_model::{
-    AdminState, AnyDraft, AnyResource, FieldErrors, Kind, Message, Role, SiteSpec, message,
+    AnyDraft, AnyResource, Config, FieldErrors, Kind, Message, PoolService, PoolSpec, Resource,
+    Role, SiteSpec, message,
 };
 
-use crate::windows::{gather, is_abandoned};
+use crate::problems::members;
+use crate::windows::{gather, is_abandoned, shared_member};
 
 const PATH: &str = "/api/v1/sites/{name}/rollout";
 const PARAMETERS: &[&str] = &["dry_run", "note", "wait", "wait_timeout_ms"];
@@ -117,7 +117,7 @@ async fn start(call: &Call) -> Answer {
         );
         let stable_pool = stable_pool(site, &settings, &mut errors);
         if let Some(pool) = &stable_pool
-            && let Some(member) = shared_member(&nodes, pool, &settings.pool)
+            && let Some(member) = shared_member(&members(&nodes), [pool, &settings.pool])
         {
             let message = message!(
                 "rollout.shared_member",
@@ -125,6 +125,15 @@ async fn start(call: &Call) -> Answer {
                  pool its own service or tags",
                 member,
                 pool
+            );
+            errors.push("pool", "not_allowed", message);
+        }
+        if let Some(pool) = stable_pool.as_ref().and_then(|it| bypass(config, site, [it, &settings.pool])) {
+            let message = message!(
+                "rollout.service_exposed",
+                "has a service that pool {pool} selects too, where the site's protections do not apply; use another service, or \
+                 remove it from that pool",
+                pool = if call.scope().sees(&pool.labels) { &pool.name } else { "…" }
             );
             errors.push("pool", "not_allowed", message);
         }
@@ -137,14 +146,21 @@ async fn start(call: &Call) -> Answer {
     .await
 }
 
-/// A member of the canary that the stable pool has besides its own. Pools with the same members may differ in their settings.
-fn shared_member<'a>(nodes: &'a [NodeReport], stable: &str, canary: &str) -> Option<&'a String> {
-    let [stable, canary] = [stable, canary].map(|pool| {
-        let members = nodes.iter().flat_map(|it| &it.status).flat_map(|it| &it.members);
-        let serving = members.filter(|it| it.pool == pool && it.admin_state == AdminState::Enabled);
-        serving.map(|it| &it.address).collect::<BTreeSet<_>>()
-    });
-    stable.intersection(&canary).next().copied().filter(|_| !stable.is_subset(&canary))
+/// A third pool through which clients could reach the canary's containers without the site's protections.
+fn bypass<'a>(
+    config: &'a Config,
+    site: &SiteSpec,
+    pools: [&String; 2],
+) -> Option<&'a Resource<PoolSpec>> {
+    let canary = config.pools.get(pools[1]).filter(|_| !site.protections.is_empty())?;
+    let is_container = |it: &&PoolService| {
+        config.discovery_sources.get(&it.source).is_some_and(|it| it.spec.sites.is_some())
+    };
+    let services: Vec<_> = canary.spec.services.iter().filter(is_container).collect();
+    let is_shared =
+        |other: &PoolService| services.iter().any(|it| config.is_same_service(it, other));
+    let mut others = config.pools.iter().filter(|it| !pools.contains(&&it.name));
+    others.find(|it| it.spec.services.iter().any(is_shared)).map(AsRef::as_ref)
 }
 
 /// The pool that `settings` would replace. Reports an error if there is none, or if no request can reach it.

@@ -2,15 +2,18 @@
 //!
 //! A change has no stable pool beside it, so its traffic is compared with the time before it, from the metrics history.
 //!
-//! Invariant: a change is confirmed only on evidence. In any other case, it is rolled back when its time is up.
+//! Invariant: a change is confirmed only on evidence. In any other case, it is rolled back when its time is up. Too little
+//! traffic without a failure is evidence enough only if the rollback would fail every request.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::time::Duration;
 
 use ballast_api::context::app::App;
+use ballast_api::peers::reports::reports;
 use ballast_clock::now_ms;
 use ballast_model::check::{CheckFailure, FailedCheck};
-use ballast_model::spec::site::rollout::RolloutSettings;
+use ballast_model::spec::site::rollout::{RolloutSettings, RolloutState};
 use ballast_model::{
     AnyDraft, Command, CommandBody, Config, Edit, EditAction, Kind, Origin, Outcome,
     ProvisionalChange, ResourceRef,
@@ -18,7 +21,7 @@ use ballast_model::{
 use tokio::time::sleep;
 
 use crate::analysis::{HANGING_MAX_S, Sample, Verdict, decide};
-use crate::obstacles;
+use crate::obstacles::{self, Obstacle};
 use crate::periods::{self, Periods};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(3);
@@ -61,27 +64,40 @@ async fn check(app: &App, change: &ProvisionalChange) {
         ))
     });
     let undone: Vec<_> = undone.collect();
+    let earlier = config.edited(change.rollback_edits(), 0, 0).ok();
     let mut measured = Vec::new();
     for resource in affected.iter().filter(|it| matches!(it.kind, Kind::Site | Kind::VirtualServer))
     {
         let own = undone.iter().filter(|it| it.1.contains(resource)).map(|it| it.0.clone());
+        let own = own.chain(earlier.as_ref().and_then(|it| failed_rollout(it, resource)));
         let before = periods::baseline(at_s, &own.collect::<Vec<_>>());
         let (periods, has_all_nodes) = periods::read(app, config, resource, (before, at_s)).await;
-        obstacle = obstacle.or((!has_all_nodes).then_some(CheckFailure::SilentNode));
+        obstacle = obstacle.or((!has_all_nodes).then_some((CheckFailure::SilentNode, None)));
         let mut edits = change.rollback_edits().iter().filter(|it| it.resource() == *resource);
         let is_narrowed = edits.any(|it| is_narrowed(config, it));
         sum.add(&periods.sample());
         measured.push((resource.clone(), Periods { is_narrowed, ..periods }));
     }
-    let obstacle = obstacles::find(app, config, change, (&affected, &sum)).await.or(obstacle);
+    let nodes = reports(app, config).await;
+    let obstacle = obstacles::find(app, (config, &nodes), change, (&affected, &sum)).or(obstacle);
+    let dead_pool = obstacles::dead_rollback_target(config, change, &nodes);
     let is_last = app.store.confirmable_for(change.index).is_some_and(|it| it <= LAST_CHECK);
     let index = change.index;
-    let (body, note) = match judge(&measured, change.confirm_within_ms / 1_000, obstacle) {
-        Ok(()) => (
-            CommandBody::Confirm { change: index },
-            format!("the traffic stayed healthy after change {index}"),
+    let confirm = CommandBody::Confirm { change: index };
+    let (body, note) = match (
+        judge(&measured, change.confirm_within_ms / 1_000, obstacle),
+        dead_pool,
+    ) {
+        (Ok(()), _) => (confirm, format!("the traffic stayed healthy after change {index}")),
+        (Err(failed), Some(pool)) if is_last && is_harmless(&failed) => (
+            confirm,
+            format!(
+                "change {index} had little traffic, but a rollback would return it to pool {pool}, which is down"
+            ),
         ),
-        Err(failed)
+        // The status asks for a decision meanwhile.
+        (Err(_), Some(_)) if !is_last => return,
+        (Err(failed), _)
             if is_last || matches!(failed.cause, CheckFailure::Errors | CheckFailure::Latency) =>
         {
             (
@@ -89,7 +105,7 @@ async fn check(app: &App, change: &ProvisionalChange) {
                 format!("change {index} did not pass its check"),
             )
         }
-        Err(_) => return,
+        (Err(_), _) => return,
     };
     let origin = Origin { actor: format!("node/{}", app.store.node_name()), ..Origin::default() };
     let command = Command { note: Some(note.clone()), ..Command::new(origin, now_ms(), body) };
@@ -101,6 +117,22 @@ async fn check(app: &App, change: &ProvisionalChange) {
         Ok(_) => tracing::info!(change = index, "{note}"),
         Err(error) => tracing::warn!(change = index, %error, "cannot settle a change"),
     }
+}
+
+/// Whether the check lacks only traffic, and most of the requests that it has seen succeeded.
+fn is_harmless(failed: &FailedCheck) -> bool {
+    let after = failed.comparison.canary;
+    failed.cause == CheckFailure::Inconclusive
+        && after.request_count > 2 * (after.error_count + after.client_error_count)
+}
+
+/// When a site's last rollout had an effect, in seconds since the Unix epoch, if it was rolled back or aborted.
+fn failed_rollout(config: &Config, resource: &ResourceRef) -> Option<Range<u64>> {
+    let site = config.sites.get(&resource.name).filter(|_| resource.kind == Kind::Site)?;
+    let rollout = site.spec.rollout.as_ref();
+    let rollout = rollout
+        .filter(|it| matches!(it.state, RolloutState::RolledBack | RolloutState::Aborted))?;
+    Some(rollout.started_at_ms? / 1_000..rollout.changed_at_ms / 1_000 + HANGING_MAX_S)
 }
 
 /// Whether the rollback `edit` would give a site or virtual server a domain, a virtual server or a socket that it now lacks.
@@ -120,7 +152,7 @@ fn is_narrowed(config: &Config, edit: &Edit) -> bool {
 }
 
 /// The resources of a change, and all that use them. A change to the cluster's network affects every virtual server.
-fn affected_by(config: &Config, mut open: Vec<ResourceRef>) -> BTreeSet<ResourceRef> {
+pub(crate) fn affected_by(config: &Config, mut open: Vec<ResourceRef>) -> BTreeSet<ResourceRef> {
     let mut users = BTreeMap::<_, Vec<_>>::new();
     config.visit_references(|kind, name, reference| {
         users
@@ -149,7 +181,7 @@ fn affected_by(config: &Config, mut open: Vec<ResourceRef>) -> BTreeSet<Resource
 fn judge(
     measured: &[(ResourceRef, Periods)],
     within_s: u64,
-    obstacle: Option<CheckFailure>,
+    obstacle: Option<Obstacle>,
 ) -> Result<(), FailedCheck> {
     let mut settings = RolloutSettings::new("");
     settings.step_s = u32::try_from(within_s / 2).unwrap_or(u32::MAX);
@@ -175,8 +207,8 @@ fn judge(
     let cached_count: u64 = measured.iter().map(|it| it.1.after.cached_count).sum();
     let is_undecided = decide(&settings, &sum) != Verdict::Pass
         || sum.canary.request_count.saturating_sub(cached_count) < UNCACHED_MIN_COUNT;
-    let cause = obstacle.or(is_undecided.then_some(CheckFailure::Inconclusive));
-    cause.map_or(Ok(()), |cause| Err(failed(cause, None, &sum)))
+    let cause = obstacle.or(is_undecided.then_some((CheckFailure::Inconclusive, None)));
+    cause.map_or(Ok(()), |(cause, pool)| Err(failed(cause, pool.as_ref(), &sum)))
 }
 
 #[cfg(test)]
@@ -208,7 +240,7 @@ mod tests {
             is_narrowed: false,
         };
         let measured: Vec<_> = sites.iter().map(|it| (site.clone(), periods(it))).collect();
-        judge(&measured, 120, obstacle).err().map(|it| it.cause)
+        judge(&measured, 120, obstacle.map(|it| (it, None))).err().map(|it| it.cause)
     }
 
     #[test]

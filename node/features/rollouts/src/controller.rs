@@ -79,16 +79,21 @@ fn next(rollout: &Rollout, report: &Report) -> Option<(Rollout, &'static str)> {
     comparison.is_canary_down = report.is_down;
     comparison.is_canary_slow = verdict == Verdict::TooSlow;
     let rolled_back = next.clone().with_state(RolloutState::RolledBack);
+    // A stalled response looks like a stream until it times out.
+    let has_timeouts = report.sample.duration_s > 2 * HANGING_MAX_S;
+    let unfinished = if has_timeouts {
+        [report.waiting_counts; 2]
+    } else {
+        [report.waiting_counts, report.open_counts]
+    };
+    let must_wait =
+        unfinished.into_iter().any(|it| report.sample.awaits_responses(&rollout.settings, it));
     match verdict {
         _ if report.is_stable_down => None,
         _ if report.is_down => Some((rolled_back, "the canary had no available member")),
         Verdict::TooManyErrors => Some((rolled_back, "the canary had too many errors")),
         Verdict::TooSlow => Some((rolled_back, "the canary was too slow")),
-        Verdict::Pass
-            if report.sample.awaits_responses(&rollout.settings, report.waiting_counts) =>
-        {
-            None
-        }
+        Verdict::Pass if must_wait => None,
         Verdict::Pass if rollout.state == RolloutState::Running && report.is_ready => {
             Some((next.advanced(), "the canary was within its limits"))
         }
@@ -101,7 +106,7 @@ mod tests {
     use ballast_model::spec::site::rollout::RolloutSettings;
 
     use super::*;
-    use crate::analysis::Sample;
+    use crate::analysis::{Counts, Sample};
 
     #[test]
     fn a_rollout_begins_after_the_requests_of_an_earlier_one_have_ended() {
@@ -116,8 +121,31 @@ mod tests {
                 is_down: false,
                 is_stable_down: false,
                 waiting_counts: [9, waiting_count],
+                open_counts: [9, waiting_count],
             };
             assert_eq!(next(&rollout, &report).is_some(), begins);
+        }
+    }
+
+    #[test]
+    fn a_step_waits_until_stalled_responses_would_have_timed_out() {
+        let mut rollout = Rollout::new(RolloutSettings::new("v2"), "v1").advanced();
+        rollout.settings.step_s = 20;
+        let pool = Counts { request_count: 1_000, ..Counts::default() };
+        for (open_count, duration_s, passes) in [(0, 20, true), (100, 20, false), (100, 121, true)]
+        {
+            let sample = Sample { duration_s, stable: pool, canary: pool };
+            let report = Report {
+                sample,
+                recent: sample,
+                incidents: Sample::default(),
+                is_ready: true,
+                is_down: false,
+                is_stable_down: false,
+                waiting_counts: [0, 0],
+                open_counts: [0, open_count],
+            };
+            assert_eq!(next(&rollout, &report).is_some(), passes);
         }
     }
 }

@@ -24,6 +24,7 @@ use ballast_api::context::route::Route;
 use ballast_api::{Feature, TaskGroup};
 use ballast_balance::PoolMap;
 use ballast_clock::now_ms;
+use ballast_model::diagnostic::RolloutProblem;
 use ballast_model::discovery::DiscoveryStatus;
 use ballast_model::spec::site::rollout::{Rollout, RolloutSettings, RolloutState};
 use ballast_model::status::{NodeReport, NodeStatus};
@@ -92,9 +93,14 @@ impl Feature for Rollouts {
         let has_quorum = app.store.status().has_quorum;
         let problem = |(site, rollout): (&Site, _)| {
             problems::stable_down(&site.name, rollout, nodes)
+                .or_else(|| problems::overlap(&site.name, rollout, &state.config, nodes))
                 .or_else(|| problems::of(&site.name, rollout, now_ms(), has_quorum))
         };
-        let faults = rollouts(&state.config).filter_map(problem).collect();
+        let without_way_back = state.cluster.provisional.iter().filter_map(|it| {
+            let pool = obstacles::dead_rollback_target(&state.config, it, nodes)?;
+            Some(RolloutProblem::NoWayBack { change: it.index, pool }.into())
+        });
+        let faults = rollouts(&state.config).filter_map(problem).chain(without_way_back).collect();
         Box::pin(async { Problems { faults, ..Problems::default() } })
     }
 

@@ -3,14 +3,16 @@
 use std::collections::BTreeSet;
 
 use ballast_api::context::app::App;
-use ballast_api::peers::reports::reports;
 use ballast_model::check::CheckFailure;
 use ballast_model::plan::needs;
 use ballast_model::spec::site::rollout::RolloutSettings;
-use ballast_model::status::NodeStatus;
-use ballast_model::{AdminState, Config, Kind, Plan, ProvisionalChange, ResourceRef};
+use ballast_model::status::{NodeReport, NodeStatus};
+use ballast_model::{
+    AdminState, Config, Kind, Plan, PoolSpec, ProvisionalChange, Resource, ResourceRef,
+};
 
 use crate::analysis::Sample;
+use crate::commits::affected_by;
 use crate::windows::{is_abandoned, waiting_count};
 
 /// A member counts as failing after this many failed requests in a row.
@@ -18,20 +20,23 @@ pub(crate) const FAILURE_MIN_COUNT: u64 = 3;
 /// Members that replace others must have served this many requests.
 const TRIED_MIN_COUNT: u64 = 30;
 
+/// What keeps a change from being confirmed, and the pool that it concerns.
+pub(crate) type Obstacle = (CheckFailure, Option<ResourceRef>);
+
 /// Why healthy traffic would not show that the change is harmless. `affected` has its resources and all that use them,
 /// and `sample` their traffic.
-pub(crate) async fn find(
+pub(crate) fn find(
     app: &App,
-    config: &Config,
+    (config, nodes): (&Config, &[NodeReport]),
     change: &ProvisionalChange,
     (affected, sample): (&BTreeSet<ResourceRef>, &Sample),
-) -> Option<CheckFailure> {
+) -> Option<Obstacle> {
     if affected.iter().any(|it| matches!(it.kind, Kind::Mesh | Kind::MeshService)) {
         // Calls between sidecars are not in the metrics history.
-        return Some(CheckFailure::Mesh);
+        return Some((CheckFailure::Mesh, None));
     }
     if removes_domains_later(app, config, affected) {
-        return Some(CheckFailure::PendingRemoval);
+        return Some((CheckFailure::PendingRemoval, None));
     }
     let earlier = config.edited(change.rollback_edits(), 0, 0);
     let (needed, were_needed) =
@@ -40,11 +45,10 @@ pub(crate) async fn find(
         |name: &String| affected.contains(&ResourceRef { kind: Kind::Pool, name: name.clone() });
     // A pool that was already down, and that the change leaves alone, is not the change's fault.
     let new: BTreeSet<_> = needed.difference(&were_needed).map(|it| &it.1).collect();
-    let nodes = reports(app, config).await;
     let nodes = || nodes.iter().flat_map(|it| &it.status);
     let mut pools =
         config.pools.iter().filter(|it| new.contains(&it.name) || is_affected(&it.name));
-    pools.find_map(|pool| {
+    let harm = |pool: &Resource<PoolSpec>| {
         let has_failed = |status: &NodeStatus| {
             let mut failing = status.discovery.iter().filter(|it| !it.is_connected);
             failing.any(|source| pool.spec.services.iter().any(|it| it.source == source.name))
@@ -77,7 +81,29 @@ pub(crate) async fn find(
         (sample.awaits_responses(&RolloutSettings::new(""), [0, members.map(waiting_count).sum()])
             && has_only_sampled_requests(config, &pool.name, affected))
         .then_some(CheckFailure::Hanging)
+    };
+    pools.find_map(|it| {
+        Some((harm(it)?, Some(ResourceRef { kind: Kind::Pool, name: it.name.clone() })))
     })
+}
+
+/// A pool without an available member to which the rollback of `change` would return clients. The old version's servers are
+/// often stopped as soon as the traffic has moved.
+pub(crate) fn dead_rollback_target(
+    config: &Config,
+    change: &ProvisionalChange,
+    nodes: &[NodeReport],
+) -> Option<String> {
+    let earlier = config.edited(change.rollback_edits(), 0, 0).ok()?;
+    let affected = affected_by(config, change.touched().collect());
+    let (needed, were_needed) = (needed(config, &affected), needed(&earlier, &affected));
+    let mut outages = nodes.iter().flat_map(|it| &it.status).flat_map(|it| &it.pool_outages);
+    let dead = outages.find(|outage| {
+        // The rollback may repair a pool that the change affects.
+        let pool = ResourceRef { kind: Kind::Pool, name: outage.pool.clone() };
+        !affected.contains(&pool) && were_needed.difference(&needed).any(|it| it.1 == pool.name)
+    });
+    dead.map(|it| it.pool.clone())
 }
 
 /// Whether the pool's recent requests went to other members than the enabled ones, as persistent sessions do during a drain.

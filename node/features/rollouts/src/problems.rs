@@ -1,9 +1,11 @@
 //! The status problem of a rollout. Notifiers send it like any other.
 
-use ballast_model::Diagnostic;
 use ballast_model::diagnostic::RolloutProblem;
 use ballast_model::spec::site::rollout::{Rollout, RolloutState};
-use ballast_model::status::NodeReport;
+use ballast_model::status::{MemberStatus, NodeReport};
+use ballast_model::{Config, Diagnostic};
+
+use crate::windows::shared_member;
 
 const MINUTE_MS: u64 = 60_000;
 const ROLLED_BACK_MS: u64 = 24 * 60 * MINUTE_MS;
@@ -29,12 +31,8 @@ pub(crate) fn of(
                 site,
                 pool,
                 is_slow: comparison.is_canary_slow,
-                request_count: comparison.canary.request_count,
-                error_count: comparison.canary.error_count,
-                average_ms: comparison.canary.average_us / 1_000,
-                stable_request_count: comparison.stable.request_count,
-                stable_error_count: comparison.stable.error_count,
-                stable_average_ms: comparison.stable.average_us / 1_000,
+                canary: comparison.canary,
+                stable: comparison.stable,
             }
         }
         RolloutState::Running | RolloutState::Paused if !has_quorum => {
@@ -62,6 +60,24 @@ pub(crate) fn stable_down(
     });
     (has_taken_over && rollout.state.is_active() && rollout.percent() > 0)
         .then(|| RolloutProblem::StableDown { site: site.to_owned(), pool, stable_pool }.into())
+}
+
+/// Reports discovered instances that both pools select. They falsify the comparison, and stay in service after a rollback.
+pub(crate) fn overlap(
+    site: &str,
+    rollout: &Rollout,
+    config: &Config,
+    nodes: &[NodeReport],
+) -> Option<Diagnostic> {
+    let (pool, stable_pool) = (rollout.settings.pool.clone(), rollout.stable_pool.clone());
+    let matters = !matches!(rollout.state, RolloutState::Promoted | RolloutState::Finished);
+    config.pools.get(&pool).filter(|it| matters && it.spec.has_discovery())?;
+    let member = shared_member(&members(nodes), [&stable_pool, &pool])?.clone();
+    Some(RolloutProblem::SharedMember { site: site.to_owned(), pool, stable_pool, member }.into())
+}
+
+pub(crate) fn members(nodes: &[NodeReport]) -> impl Iterator<Item = &MemberStatus> + Clone {
+    nodes.iter().flat_map(|it| &it.status).flat_map(|it| &it.members)
 }
 
 #[cfg(test)]

@@ -89,6 +89,9 @@ pub(crate) struct Report {
     /// The requests that wait for a response from the stable pool, and from the canary.
     #[serde(default)]
     pub(crate) waiting_counts: [u64; 2],
+    /// The same, with the responses that have begun but not ended.
+    #[serde(default)]
+    pub(crate) open_counts: [u64; 2],
 }
 
 impl Windows {
@@ -140,16 +143,21 @@ impl Windows {
         };
         let canary_pool = self.pools.borrow().get(canary).cloned();
         let is_ready = serves(canary)
-            && !canary_pool.is_some_and(|it| is_abandoned(canary, it.spec(), &(self.discovery)()));
+            && !canary_pool
+                .as_ref()
+                .is_some_and(|it| is_abandoned(canary, it.spec(), &(self.discovery)()));
+        let members = [stable, canary].map(|it| self.members(it));
+        let overlaps = canary_pool.is_some_and(|it| it.spec().has_discovery())
+            && shared_member(&members.iter().flatten(), [stable, canary]).is_some();
         Some(Report {
             sample: now.since(opened),
             recent: now.since(&recent[0]),
             incidents,
-            is_ready,
+            is_ready: is_ready && !overlaps,
             is_down: !is_ready && serves(stable) && !self.is_failing(stable),
             is_stable_down: serves(canary) && !serves(stable),
-            waiting_counts: [stable, canary]
-                .map(|it| self.members(it).iter().map(waiting_count).sum()),
+            open_counts: members.each_ref().map(|it| it.iter().map(|it| it.in_flight).sum()),
+            waiting_counts: members.map(|it| it.iter().map(waiting_count).sum()),
         })
     }
 
@@ -194,6 +202,19 @@ pub(crate) fn waiting_count(member: &MemberStatus) -> u64 {
     member.in_flight.min(member.requests_total.saturating_sub(ended_count))
 }
 
+/// A member of the canary that the stable pool has besides its own. Pools with the same members may differ in their settings.
+pub(crate) fn shared_member<'a>(
+    members: &(impl Iterator<Item = &'a MemberStatus> + Clone),
+    pools: [&str; 2],
+) -> Option<&'a String> {
+    let [stable, canary] = pools.map(|pool| {
+        let serving =
+            members.clone().filter(|it| it.pool == pool && it.admin_state == AdminState::Enabled);
+        serving.map(|it| &it.address).collect::<BTreeSet<_>>()
+    });
+    stable.intersection(&canary).next().copied().filter(|_| !stable.is_subset(&canary))
+}
+
 /// Whether the pool has only members that were kept after their source stopped listing them as healthy.
 pub(crate) fn is_abandoned(pool: &str, spec: &PoolSpec, sources: &[DiscoveryStatus]) -> bool {
     let services = sources.iter().flat_map(|it| &it.services);
@@ -224,6 +245,7 @@ pub(crate) async fn gather(app: &App, site: &Site, rollout: &Rollout) -> Option<
         all.is_ready &= other.is_ready;
         all.waiting_counts =
             [0, 1].map(|i| all.waiting_counts[i].saturating_add(other.waiting_counts[i]));
+        all.open_counts = [0, 1].map(|i| all.open_counts[i].saturating_add(other.open_counts[i]));
         all.is_down |= other.is_down;
         all.is_stable_down |= other.is_stable_down;
         all

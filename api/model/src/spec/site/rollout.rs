@@ -109,9 +109,12 @@ pub struct PoolComparison {
 pub struct PoolMeasurement {
     /// Requests that were served or that failed.
     pub request_count: u64,
-    /// Requests that got a 5xx status or a gRPC server error, were cut short, or found no member. Includes those with a
-    /// 4xx status if the canary had clearly more of them.
+    /// Requests that got a 5xx status or a gRPC server error, were cut short, or found no member.
     pub error_count: u64,
+    /// Requests that got a 4xx status.
+    pub client_error_count: u64,
+    /// Requests that got a 3xx status.
+    pub redirect_count: u64,
     /// Average time to the first byte of a response, in microseconds.
     pub average_us: u64,
 }
@@ -171,9 +174,10 @@ impl RolloutState {
 }
 
 impl PoolMeasurement {
-    /// The share of requests that failed, in percent.
-    pub fn error_percent(&self) -> f64 {
-        100.0 * self.error_count as f64 / self.request_count.max(1) as f64
+    /// The shares of the errors, of the 4xx responses and of the 3xx responses, in percent.
+    pub fn percents(&self) -> [f64; 3] {
+        let counts = [self.error_count, self.client_error_count, self.redirect_count];
+        counts.map(|it| 100.0 * it as f64 / self.request_count.max(1) as f64)
     }
 }
 

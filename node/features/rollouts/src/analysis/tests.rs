@@ -176,12 +176,11 @@ fn nothing_is_decided_without_traffic_or_while_both_pools_fail() {
 #[test]
 fn a_canary_fails_if_it_refuses_clearly_more_requests() {
     let pool = |refused_count| Counts { request_count: 1_000, refused_count, ..Counts::default() };
-    for (stable, canary, verdict, shown_count) in
-        [(0, 1_000, Verdict::TooManyErrors, 1_000), (300, 320, Verdict::Pass, 0)]
+    for (stable, canary, verdict) in [(0, 1_000, Verdict::TooManyErrors), (300, 320, Verdict::Pass)]
     {
         let sample = Sample { duration_s: 3_600, stable: pool(stable), canary: pool(canary) };
         assert_eq!(decide(&RolloutSettings::new("canary"), &sample), verdict);
-        assert_eq!(sample.comparison().canary.error_count, shown_count);
+        assert_eq!(sample.comparison().canary.client_error_count, canary);
     }
 }
 
@@ -234,4 +233,18 @@ fn requests_that_hang_delay_the_decision_but_the_usual_ones_in_flight_do_not() {
     assert!(
         !awaits(20_000, [0, 3]) && !awaits(20_000, [130, 130]) && !awaits(10_000_000, [0, 130])
     );
+}
+
+#[test]
+fn a_few_timeouts_in_the_stable_pool_do_not_excuse_a_slow_canary() {
+    let mut random = StdRng::seed_from_u64(1);
+    for (median_us, verdict) in [(320_000.0, Verdict::TooSlow), (20_000.0, Verdict::Pass)] {
+        let mut sample = Sample { duration_s: 3_600, ..Sample::default() };
+        for number in 0..2_000 {
+            let stable_us = if number % 50 == 0 { 30e6 } else { STEADY.median_us };
+            Service { median_us: stable_us, ..STEADY }.serve(&mut sample.stable, &mut random);
+            Service { median_us, ..STEADY }.serve(&mut sample.canary, &mut random);
+        }
+        assert_eq!(decide(&RolloutSettings::new("canary"), &sample), verdict);
+    }
 }

@@ -1,5 +1,6 @@
 //! Automatic canary releases, with real nodes and members.
 
+mod cache;
 mod checks;
 
 use std::time::Duration;

@@ -27,6 +27,7 @@ mod follower;
 mod journal;
 mod node;
 mod peers;
+mod releases;
 
 /// The feature.
 pub struct Cache {
@@ -64,6 +65,10 @@ impl Feature for Cache {
     fn spawn(&self, app: &Arc<App>, tasks: &mut TaskGroup) {
         tasks.spawn("cache purge sync", |stop| {
             Arc::clone(&self.follower).run(app.store.clone(), self.applied.clone(), stop)
+        });
+        let releases = releases::run(Arc::clone(&self.node), app.store.clone());
+        tasks.spawn("cache purges after rollbacks", |stop| async move {
+            stop.run_until_cancelled(releases).await;
         });
         if let Some(queue) = self.queue.clone() {
             tasks.spawn("cache purge forwarding", |stop| {

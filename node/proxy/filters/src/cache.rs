@@ -61,6 +61,7 @@ pub use disk::Disk as CacheDisk;
 pub use hosted::CachingSites;
 pub use lease::PurgeLease;
 pub use partition::CacheResult;
+pub use purge::POOL_TAG;
 pub(crate) use purge_filter::PurgeFilter;
 pub use purge_queue::{PeerPurge, PurgeQueue};
 pub use store::CacheStore;

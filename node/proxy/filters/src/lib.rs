@@ -45,7 +45,7 @@ pub use auth::{CredentialStore, DecisionCounters};
 pub use ballast_script::{ScriptStore, Tls};
 pub use buffer::{Buffered, Overflow};
 pub use cache::{
-    CacheDisk, CacheResult, CacheStore, CachingSites, PeerPurge, PurgeLease, PurgeQueue,
+    CacheDisk, CacheResult, CacheStore, CachingSites, POOL_TAG, PeerPurge, PurgeLease, PurgeQueue,
 };
 pub use chain::{Chain, Outcome};
 pub use challenge::remove_challenge_cookie;

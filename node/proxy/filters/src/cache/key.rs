@@ -19,6 +19,9 @@ use crate::{Context, Destination};
 /// The partition ID and the hash, which are valid only in this process.
 const PREFIX_BYTES: usize = 2 * size_of::<u64>();
 
+/// Between the target and the tagged fields: the fingerprint of the settings, the port, and three flags.
+const FIXED_BYTES: usize = 8 + 2 + 3;
+
 /// Frameworks build URLs or choose handlers from these headers, without listing them in `Vary`. They are part of the
 /// key, so a client that forges one poisons only its own entry.
 const ROUTING_HEADERS: [&[u8]; 14] = [
@@ -175,6 +178,21 @@ pub(super) fn url_of(key: &[u8]) -> (&[u8], &[u8]) {
     let mut parts = portable(key).split(|byte| *byte == 0);
     let host = parts.next().unwrap_or_default();
     (parts.next().unwrap_or_default(), host)
+}
+
+/// The pool in a key.
+pub(super) fn pool_of(key: &[u8]) -> Option<&[u8]> {
+    let fields = portable(key).splitn(3, |byte| *byte == 0).nth(2)?;
+    let mut rest = fields.get(FIXED_BYTES..)?;
+    loop {
+        let (&[tag, a, b, c, d], after) = rest.split_first_chunk()?;
+        let (value, after) = after.split_at_checked(u32::from_be_bytes([a, b, c, d]) as usize)?;
+        match tag {
+            b'a' => rest = after,
+            b'p' => return Some(value),
+            _ => return None,
+        }
+    }
 }
 
 /// The content ID in the key of a slice.

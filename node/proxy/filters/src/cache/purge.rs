@@ -9,6 +9,9 @@ use super::entry::{Entry, TAG_HEADERS};
 use super::key;
 use super::query::decode;
 
+/// Followed by the name of a pool, it is a tag of every response from that pool.
+pub const POOL_TAG: &str = "ballast.lb/pool=";
+
 /// A compiled [`PurgeRequest`]. Targets are compared after percent-decoding, so that any spelling matches.
 #[derive(Debug, Default)]
 pub(super) struct Purge {
@@ -19,6 +22,8 @@ pub(super) struct Purge {
     prefixes: Vec<Url>,
     /// In lowercase.
     tags: HashSet<Vec<u8>>,
+    /// From the tags that start with [`POOL_TAG`].
+    pools: HashSet<Vec<u8>>,
 }
 
 #[derive(Debug)]
@@ -44,6 +49,11 @@ impl Purge {
             urls,
             prefixes: request.prefixes.iter().filter_map(|url| Url::parse(url)).collect(),
             tags: request.tags.iter().map(|tag| tag.as_bytes().to_ascii_lowercase()).collect(),
+            pools: request
+                .tags
+                .iter()
+                .filter_map(|it| Some(it.strip_prefix(POOL_TAG)?.into()))
+                .collect(),
         }
     }
 
@@ -54,7 +64,10 @@ impl Purge {
     }
 
     pub(super) fn matches(&self, key: &[u8], entry: &Entry) -> bool {
-        self.is_all || self.matches_url(key, entry) || self.matches_tag(entry)
+        self.is_all
+            || self.matches_url(key, entry)
+            || self.matches_tag(entry)
+            || self.matches_pool(key)
     }
 
     fn matches_url(&self, key: &[u8], entry: &Entry) -> bool {
@@ -71,6 +84,10 @@ impl Purge {
         };
         self.urls.get(path_of(&target)).into_iter().flatten().filter(is_on_host).any(is_same)
             || self.prefixes.iter().filter(is_on_host).any(is_below)
+    }
+
+    fn matches_pool(&self, key: &[u8]) -> bool {
+        !self.pools.is_empty() && key::pool_of(key).is_some_and(|it| self.pools.contains(it))
     }
 
     fn matches_tag(&self, entry: &Entry) -> bool {

@@ -96,7 +96,7 @@ pub struct Registration {
     /// The mesh's `ca_generation` that its sidecar has caught up with.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_generation: Option<u32>,
-    /// Whether it comes from a backup, and may be out of date.
+    /// Whether it comes from a backup, and neither its sidecar nor an operator has updated it since.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_restored: bool,
 }

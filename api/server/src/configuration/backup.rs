@@ -19,8 +19,8 @@ use ballast_model::backup::{
 use ballast_model::mesh::MeshChange;
 use ballast_model::plan::PlanAction;
 use ballast_model::{
-    Command, CommandBody, FieldErrors, Kind, Message, Outcome, PlanOptions, Role, Snapshot,
-    message, plan,
+    Command, CommandBody, FieldErrors, Kind, Message, Outcome, PlanOptions, ResourceRef, Role,
+    Snapshot, message, plan,
 };
 use ballast_raft_store::Store;
 use futures_util::future::join_all;
@@ -366,6 +366,16 @@ async fn restore(call: &Call) -> Answer {
         (done.written, done.index) = (true, done.index.max(index));
     }
     plan.warn(warnings(&call.app, &done.state.config, &plan));
+    let restored_sites: BTreeSet<_> = plan
+        .items
+        .iter()
+        .filter(|it| it.action == PlanAction::Update)
+        .map(|it| it.resource.clone())
+        .collect();
+    let is_restored = |kind, name: &str| {
+        kind == Kind::Site && restored_sites.contains(&ResourceRef { kind, name: name.to_owned() })
+    };
+    plan.warn(plan::site_warnings(&before.state.config, &done.state.config, &is_restored));
     plan.warn(snat::warnings(&before.state.config, &done.state.config));
     let report = ApplyReport { applied: done.written, index: done.index, plan };
     Ok(done.note(failure::json(StatusCode::OK, &report)?))

@@ -440,10 +440,9 @@ fn compile_member(
 /// What is known of a member before the first probe.
 fn first_report(pool: &PoolSpec, unmonitored: bool, is_meshed: bool, now_ms: u64) -> HealthReport {
     let (health, reason) = match (unmonitored, is_meshed) {
-        (true, true) => (
-            Health::Unmonitored,
-            "its sidecar checks it, and a replica counts as offline; see `ballastctl mesh workloads`",
-        ),
+        (true, true) => {
+            (Health::Unmonitored, "its sidecar checks it; see `ballastctl mesh workloads`")
+        }
         (true, false) => (Health::Unmonitored, unmonitored_reason(pool)),
         (false, _) => (Health::Checking, WAITING),
     };

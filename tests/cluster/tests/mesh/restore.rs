@@ -3,7 +3,7 @@
 use std::net::{Ipv4Addr, SocketAddr};
 
 use anyhow::{Context, Result, ensure};
-use ballast_model::mesh::WorkloadState;
+use ballast_model::mesh::{MeshTokenRequest, WorkloadState};
 use ballast_test_support::wait::wait_for_some;
 use ballast_test_support::{Cluster, Lab, Sidecar, sidecar, wait_for};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional};
@@ -185,4 +185,41 @@ async fn a_revocation_closes_the_connections_from_before_a_restore() -> Result<(
     shop.cluster.client().revoke_workload("db", "db-1").await?;
     let _reset = timeout(LIMIT, stream.read_to_end(&mut Vec::new())).await?;
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_sidecar_does_not_return_to_a_retired_ca_with_its_old_token() -> Result<()> {
+    let mut shop = Shop::on_one_node().await?;
+    let backup = back_up(&shop, "lb.age").await?;
+    shop.cluster.ctl().run(["mesh", "ca", "rotate"]).await?;
+    let finish = async || shop.cluster.ctl().run(["mesh", "ca", "finish", "--force"]).await.is_ok();
+    wait_for("the rotation", LIMIT, finish).await?;
+    let _lab = replace_cluster(&mut shop).await?;
+    restore(&shop, &backup, &["--wait"]).await?;
+    let server = sidecar::servers(&shop.cluster).await?.first().context("no server")?.parse()?;
+    let caller = &mut shop.web[0];
+    let identity = caller.host().dir()?.join("sidecar/identity.json");
+    let before = std::fs::read(&identity)?;
+    // Each connection shows that it has dealt with the previous one.
+    let (sender, mut attempt_count) = watch::channel(0);
+    let relay = super::serve(move |mut stream| {
+        sender.send_modify(|it| *it += 1);
+        async move {
+            let mut onward = TcpStream::connect::<SocketAddr>(server).await?;
+            Ok(copy_bidirectional(&mut stream, &mut onward).await.map(drop)?)
+        }
+    });
+    caller.process()?.kill()?;
+    caller.set_server(relay.await?);
+    caller.resume()?;
+    timeout(LIMIT, attempt_count.wait_for(|it| *it >= 3)).await?.map(drop)?;
+    ensure!(std::fs::read(&identity)? == before, "{}", caller.log());
+
+    let token =
+        shop.cluster.client().create_mesh_token("web", &MeshTokenRequest::default()).await?;
+    std::fs::write(caller.host().dir()?.join("sidecar.token"), token.token.context("no token")?)?;
+    wait_for("it to use a new token", LIMIT, async || {
+        std::fs::read(&identity).is_ok_and(|it| it != before)
+    })
+    .await
 }

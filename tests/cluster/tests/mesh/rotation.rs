@@ -8,6 +8,7 @@ use ballast_model::history::RollbackRequest;
 use ballast_model::mesh::{
     MeshCaRequest, MeshCaRotation, MeshCaStep, MeshTokenRequest, WorkloadState,
 };
+use ballast_model::status::ClusterStatus;
 use ballast_test_support::wait::wait_for_some;
 use ballast_test_support::{Cluster, Lab, Sidecar, process, wait_for};
 
@@ -186,7 +187,7 @@ async fn a_rotation_waits_for_a_caller_that_has_started_without_the_cluster() ->
     })
     .await?;
     let queries = Queries::start(db.address);
-    let is_reported = |status: &ballast_model::status::ClusterStatus| {
+    let is_reported = |status: &ClusterStatus| {
         status.problems.iter().any(|it| it.contains("web-1") && it.contains("cannot reach"))
     };
     db.cluster.wait_for_status("the caller to be reported", LIMIT, is_reported).await?;
@@ -218,4 +219,24 @@ async fn a_forced_finish_waits_until_a_silent_node_is_removed() -> Result<()> {
         connect_to_db(shop.web[0].local(shop.ports.db)).await.is_ok()
     })
     .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_rotation_waits_until_a_sidecar_has_stored_its_certificate() -> Result<()> {
+    let mut db = Database::start().await?;
+    // A file cannot replace a directory.
+    let identity = db.sidecar.host().dir()?.join("sidecar/identity.json");
+    std::fs::remove_file(&identity)?;
+    std::fs::create_dir(&identity)?;
+    db.cluster.client().rotate_mesh_ca(&MeshCaRequest::default()).await?;
+    let is_reported =
+        |it: &ClusterStatus| it.problems.iter().any(|it| it.contains("lost at a restart"));
+    db.cluster.wait_for_status("the failed write", LIMIT, is_reported).await?;
+    let finish = ["mesh", "ca", "finish", "--force"];
+    ensure!(db.cluster.ctl().run(finish).await.is_err());
+    ensure!(db.sidecar.upgrade(LIMIT).await.is_err());
+    std::fs::remove_dir(&identity)?;
+    wait_for("the rotation", LIMIT, async || db.cluster.ctl().run(finish).await.is_ok()).await?;
+    db.sidecar.upgrade(LIMIT).await?;
+    Session::open(db.address).await?.query().await
 }

@@ -1,8 +1,8 @@
 //! Keeps a restore from replacing the members that callers have with the older ones of the backup.
 //!
-//! Invariant: a caller takes a workload's membership from a restored cluster only after that cluster has learned it anew.
+//! Invariant: a caller takes a workload's membership from a restored cluster only after that cluster has confirmed it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::resolve::SidecarConfig;
 use crate::base::resource::Resource;
 use crate::log::mesh::{MeshRegistry, RestoreTime, Workload, WorkloadState};
-use crate::spec::pool::{MemberSpec, PoolSpec};
+use crate::spec::pool::{AdminState, MemberSpec, PoolSpec};
 use crate::state::State;
 
 /// The workloads whose state a restored cluster knows.
@@ -18,8 +18,15 @@ use crate::state::State;
 pub struct Confirmed {
     /// See [`RestoreTime::until_s`].
     until_s: u64,
-    /// Their names, by the pools of their service.
-    pools: BTreeMap<String, BTreeSet<String>>,
+    /// For each pool of their service, by their IDs: the name, and whether it is a standby.
+    pools: BTreeMap<String, BTreeMap<String, (String, bool)>>,
+}
+
+impl Confirmed {
+    /// Whether both are from the same restore.
+    pub fn is_of_same_restore(&self, other: &Self) -> bool {
+        self.until_s == other.until_s
+    }
 }
 
 impl MeshRegistry {
@@ -52,9 +59,11 @@ impl State {
         let mut pools = BTreeMap::new();
         for callee in caller.resources.mesh_services.iter() {
             let service = callee.spec.port_of.as_ref().unwrap_or(&callee.name);
-            let all = self.mesh.workloads.values();
-            let confirmed = all.filter(|it| it.service == *service && it.is_confirmed());
-            let names: BTreeSet<_> = confirmed.map(|it| it.name.clone()).collect();
+            let all = self.mesh.workloads.iter();
+            let confirmed = all.filter(|(_, it)| it.service == *service && it.is_confirmed());
+            let names: BTreeMap<_, _> = confirmed
+                .map(|(id, it)| (id.clone(), (it.name.clone(), it.registration.standby)))
+                .collect();
             pools.extend(callee.spec.pools.iter().map(|pool| (pool.clone(), names.clone())));
         }
         Some(Confirmed { until_s, pools })
@@ -63,13 +72,16 @@ impl State {
 
 impl SidecarConfig {
     /// This configuration with the members of `earlier` in place of those that are not confirmed. None if all count.
-    pub fn with_members_of(&self, earlier: &Self, now_s: u64) -> Option<Self> {
+    /// The workloads that were `revoked` before the restore are not among those members, but may have passed their names on.
+    pub fn with_members_of(&self, earlier: &Self, revoked: &[String], now_s: u64) -> Option<Self> {
         let confirmed = self.confirmed.as_ref().filter(|it| now_s < it.until_s)?;
         let mut config = self.clone();
         for (name, confirmed) in &confirmed.pools {
             let pools = self.resources.pools.get(name).zip(earlier.resources.pools.get(name));
             let Some((pool, earlier)) = pools else { continue };
-            if let Some(spec) = merge(&pool.spec, &earlier.spec, confirmed) {
+            let confirmed = confirmed.iter().filter(|it| !revoked.contains(it.0));
+            let confirmed = confirmed.map(|(_, (name, is_standby))| (&**name, *is_standby));
+            if let Some(spec) = merge(&pool.spec, &earlier.spec, &confirmed.collect()) {
                 let pool = Arc::new(Resource { spec, ..Resource::clone(pool) });
                 config.resources.pools = config.resources.pools.with(pool);
             }
@@ -79,15 +91,32 @@ impl SidecarConfig {
 }
 
 /// None if that leaves no member, because the backup's members are better than none.
-fn merge(pool: &PoolSpec, earlier: &PoolSpec, confirmed: &BTreeSet<String>) -> Option<PoolSpec> {
-    let select = |pool: &PoolSpec, is_confirmed: bool| -> Vec<(MemberSpec, bool)> {
-        let has_standby = pool.members.iter().any(|it| it.priority > 0);
-        let all = pool.members.iter();
-        let selected = all.filter(|it| confirmed.contains(&*it.name()) == is_confirmed);
-        selected.map(|it| (it.clone(), has_standby && it.priority == 0)).collect()
+fn merge(
+    pool: &PoolSpec,
+    earlier: &PoolSpec,
+    confirmed: &BTreeMap<&str, bool>,
+) -> Option<PoolSpec> {
+    // A pool that has only standbys does not show that they are, so both are asked.
+    let is_standby = |member: &MemberSpec| {
+        [earlier, pool].into_iter().any(|pool| {
+            pool.members.iter().any(|it| it.priority > 0)
+                && pool.members.iter().any(|it| it.name == member.name && it.priority == 0)
+        })
     };
-    let (mut members, mut kept) = (select(pool, true), select(earlier, false));
-    kept.retain(|(old, _)| members.iter().all(|(new, _)| new.address != old.address));
+    let members =
+        pool.members.iter().filter_map(|it| Some((it.clone(), *confirmed.get(&*it.name())?)));
+    let kept = earlier.members.iter().filter(|it| !confirmed.contains_key(&*it.name()));
+    let mut members: Vec<_> = members.collect();
+    let mut kept: Vec<_> = kept.map(|it| (it.clone(), is_standby(it))).collect();
+    // An address belongs to the member that can take calls.
+    let is_closed = |it: &MemberSpec| it.admin_state == AdminState::ForcedOffline;
+    members.retain(|(new, _)| {
+        !is_closed(new)
+            || kept.iter().all(|(old, _)| (old.address, old.port) != (new.address, new.port))
+    });
+    kept.retain(|(old, _)| {
+        members.iter().all(|(new, _)| (new.address, new.port) != (old.address, old.port))
+    });
     members.extend(kept);
     members.sort_by(|a, b| a.0.name.cmp(&b.0.name));
     let has_standby = members.iter().any(|(_, is_standby)| *is_standby);

@@ -232,16 +232,26 @@ fn after_a_restore_a_caller_keeps_its_members_until_the_cluster_confirms_them() 
         register(&mut lost, id, 1, WorkloadState::Healthy, "orders");
     }
     let own = sent(&lost);
-    assert_eq!(own.with_members_of(&own, 100), None);
+    assert_eq!(own.with_members_of(&own, &[], 100), None);
     Arc::make_mut(&mut restored.mesh).mark_restored(100, 60);
     let names = |state: &State, now_s| {
-        let config = sent(state).with_members_of(&own, now_s).unwrap_or_else(|| sent(state));
+        let config = sent(state).with_members_of(&own, &[], now_s).unwrap_or_else(|| sent(state));
         let members = config.resources.pools.get("orders").unwrap().spec.members.iter();
         members.map(|it| it.name().into_owned()).collect::<String>()
     };
     assert_eq!((&*names(&restored, 100), &*names(&restored, 160)), ("bc", "a"));
     enroll(&mut restored, "c", &Credential::Certificate, 1).unwrap();
     assert_eq!(names(&restored, 100), "bc");
+    // The caller's member b is the successor of the workload whose revocation is repeated.
+    let mut repeated = restored.clone();
+    revoke(&mut repeated, "b");
+    for (revoked, state) in [("b", AdminState::Enabled), ("other", AdminState::ForcedOffline)] {
+        let config = sent(&repeated).with_members_of(&own, &[revoked.to_owned()], 100).unwrap();
+        assert_eq!(
+            config.resources.pools.get("orders").unwrap().spec.members[0].admin_state,
+            state
+        );
+    }
     let mut cycled = restored.clone();
     for drained in [true, false] {
         let (service, workload) = ("orders".to_owned(), "a".to_owned());
@@ -255,5 +265,31 @@ fn after_a_restore_a_caller_keeps_its_members_until_the_cluster_confirms_them() 
     assert_eq!(
         enroll(&mut restored, "c", &Credential::Certificate, 3),
         Err(Rejection::AlreadyUsed)
+    );
+}
+
+#[test]
+fn after_a_restore_a_standby_does_not_share_the_calls_of_a_member_that_only_the_caller_knows() {
+    let mut restored = shop();
+    let token = add_token(&mut restored, false);
+    enroll(&mut restored, "s", &token, 1).unwrap();
+    register(&mut restored, "s", 1, WorkloadState::Healthy, "orders");
+    Arc::make_mut(&mut restored.mesh).find_mut("orders", "s").unwrap().registration.standby = true;
+    let mut lost = restored.clone();
+    enroll(&mut lost, "a", &token, 1).unwrap();
+    register(&mut lost, "a", 1, WorkloadState::Healthy, "orders");
+    // The same machine as the standby, with another port.
+    Arc::make_mut(&mut lost.mesh).find_mut("orders", "a").unwrap().registration.address =
+        Some(([10, 0, 0, b's'], 15_007).into());
+    let registry = Arc::make_mut(&mut restored.mesh);
+    registry.mark_restored(100, 60);
+    registry.find_mut("orders", "s").unwrap().registration.is_restored = false;
+    let [own, mut sent] = [&lost, &restored]
+        .map(|it| SidecarConfig::of("web", &it.config, &it.config_with_workloads()).unwrap());
+    sent.confirmed = restored.confirmed_for(&sent, 100);
+    let merged = sent.with_members_of(&own, &[], 100).unwrap();
+    assert_eq!(
+        merged.resources.pools.get("orders").unwrap().spec,
+        own.resources.pools.get("orders").unwrap().spec
     );
 }

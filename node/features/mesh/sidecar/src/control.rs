@@ -34,7 +34,7 @@ const STALE_LIMIT: Duration = Duration::from_secs(3);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Shortest time between two renewals, in case this machine's clock is far ahead.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
-/// How often failures to connect are logged while they continue.
+/// How often the same failures to connect are logged.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 type NodeChannel = Channel<TlsStream<TcpStream>>;
@@ -55,7 +55,7 @@ struct OtherCa;
 /// Keeps a connection to any node. Returns only with a reason to exit.
 pub(super) async fn run(sidecar: &Sidecar) -> anyhow::Error {
     let mut must_enroll = sidecar.credentials.identity().is_none();
-    let mut next_log = Instant::now();
+    let (mut next_log, mut logged) = (Instant::now(), Vec::new());
     loop {
         let (servers, mut errors) = resolve(&sidecar.arguments.servers).await;
         for server in &servers {
@@ -76,10 +76,7 @@ pub(super) async fn run(sidecar: &Sidecar) -> anyhow::Error {
                 Some(Refusal::Unknown) => must_enroll = true,
                 // It has missed a rotation. With a token for the new CA, it can enroll again.
                 None if error.is::<OtherCa>() => {
-                    let ticket = enrollment::read_ticket(&sidecar.arguments);
-                    must_enroll = ticket.is_ok_and(|it| {
-                        Some(it.ca_fingerprint) != sidecar.credentials.ca_fingerprint()
-                    }) && !was_enrolling;
+                    must_enroll = !was_enrolling && enrollment::has_ticket_for_other_ca(sidecar);
                 }
                 Some(Refusal::Unavailable) | None => {}
             }
@@ -89,10 +86,11 @@ pub(super) async fn run(sidecar: &Sidecar) -> anyhow::Error {
                 errors.push(format!("{server}: {error:#}"));
             }
         }
-        if errors.len() >= servers.len() && Instant::now() >= next_log {
+        errors.sort();
+        if errors.len() >= servers.len() && (Instant::now() >= next_log || errors != logged) {
             let is_serving = sidecar.received.borrow().config.is_some();
             tracing::warn!(is_serving, "cannot reach the cluster; retrying: {}", errors.join("; "));
-            next_log = Instant::now() + LOG_INTERVAL;
+            (next_log, logged) = (Instant::now() + LOG_INTERVAL, errors);
         }
         sleep(Duration::from_millis(rand::random_range(PAUSE_MS))).await;
     }
@@ -321,10 +319,7 @@ impl Session<'_> {
     async fn publish(&mut self, index: u64) {
         self.pending.is_stored = false;
         let (current, mut next) = (self.sidecar.received.borrow().clone(), self.pending.clone());
-        let configs = next.config.as_ref().zip(current.config.as_ref());
-        let merged =
-            configs.and_then(|(new, old)| new.with_members_of(old, since_epoch().as_secs()));
-        next.config = merged.map(Arc::new).or(next.config);
+        next.keep_from(&current, since_epoch().as_secs());
         if current == next {
             return;
         }

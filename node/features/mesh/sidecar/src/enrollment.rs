@@ -1,15 +1,16 @@
 //! How a sidecar gets its identity: from its state directory, or from the cluster for a token.
 
+use std::convert::Infallible;
 use std::io::Read;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use ballast_mesh::protocol::{
-    ENROLLMENT_MAX_BYTES, Enrollment, FromNode, FromSidecar, SILENCE_LIMIT,
+    ENROLLMENT_MAX_BYTES, Enrollment, FromNode, FromSidecar, HEARTBEAT_INTERVAL, SILENCE_LIMIT,
 };
 use ballast_mesh::{Credentials, KeyRequest, Token};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::Sidecar;
 use super::control::{Refused, connect};
@@ -20,6 +21,22 @@ use crate::command::Arguments;
 pub(super) struct Ticket {
     token: String,
     pub(super) ca_fingerprint: String,
+}
+
+impl Ticket {
+    /// Kubernetes keeps replacing its tokens, so only the CA identifies such a ticket.
+    fn id(&self) -> String {
+        Token::parse(&self.token).map_or_else(|| self.ca_fingerprint.clone(), |it| it.id)
+    }
+}
+
+/// Whether the sidecar was given a ticket for another CA. One that is left over from before a rotation does not count, because
+/// the restore of an old backup makes it valid again, and the other workloads would refuse the certificate.
+pub(super) fn has_ticket_for_other_ca(sidecar: &Sidecar) -> bool {
+    let retired = sidecar.state_dir.read::<StoredIdentity>().and_then(|it| it.retired_ticket);
+    read_ticket(&sidecar.arguments).is_ok_and(|it| {
+        Some(it.id()) != retired && Some(it.ca_fingerprint) != sidecar.credentials.ca_fingerprint()
+    })
 }
 
 /// Loads the stored identity and configuration. Without an identity, it checks that the sidecar can enroll.
@@ -104,12 +121,46 @@ pub(super) async fn enroll(sidecar: &Sidecar, server: SocketAddr, ticket: Ticket
 
 /// Starts using a new certificate, and stores it.
 pub(super) async fn install(sidecar: &Sidecar, chain_pem: String, key_pem: String) -> Result<()> {
+    let mut unsaved = sidecar.unsaved_identity.lock().await;
+    let earlier_ca = sidecar.credentials.ca_fingerprint();
     sidecar.credentials.set(&chain_pem, &key_pem)?;
-    let stored = StoredIdentity { name: name(&sidecar.arguments), chain_pem, key_pem };
-    if let Err(error) = sidecar.state_dir.write(&stored).await {
-        tracing::error!("{error:#}; the certificate is in use, but will be lost at a restart");
-    }
+    let ca = sidecar.credentials.ca_fingerprint();
+    let retired_ticket = match ca == earlier_ca {
+        true => {
+            unsaved.take().or_else(|| sidecar.state_dir.read()).and_then(|it| it.retired_ticket)
+        }
+        false => read_ticket(&sidecar.arguments)
+            .ok()
+            .filter(|it| Some(&it.ca_fingerprint) != ca.as_ref())
+            .map(|it| it.id()),
+    };
+    *unsaved =
+        Some(StoredIdentity { name: name(&sidecar.arguments), chain_pem, key_pem, retired_ticket });
+    drop(unsaved);
+    save(sidecar).await;
     Ok(())
+}
+
+/// Tries again to store an identity that could not be stored.
+pub(super) async fn keep_saving(sidecar: &Sidecar) -> Infallible {
+    loop {
+        sleep(HEARTBEAT_INTERVAL).await;
+        save(sidecar).await;
+    }
+}
+
+/// Stores the identity, unless that is done. After a failure, the sidecar's `save_error` is set until a later call succeeds.
+pub(super) async fn save(sidecar: &Sidecar) {
+    let mut unsaved = sidecar.unsaved_identity.lock().await;
+    let Some(identity) = &*unsaved else { return };
+    let error = sidecar.state_dir.write(identity).await.err();
+    let error = error.map(|it| format!("its certificate would be lost at a restart: {it:#}"));
+    match &error {
+        None => *unsaved = None,
+        Some(error) if sidecar.save_error.borrow().is_none() => tracing::error!("{error}"),
+        Some(_) => {}
+    }
+    sidecar.save_error.replace(error);
 }
 
 fn name(arguments: &Arguments) -> String {

@@ -40,7 +40,7 @@ use tokio::time::{MissedTickBehavior, interval};
 
 use self::old_processes::OldProcess;
 use self::proxy::{Phase, Proxy};
-use self::state_dir::{Received, StateDir};
+use self::state_dir::{Received, StateDir, StoredIdentity};
 use crate::command::Arguments;
 
 /// What the parts of a sidecar share.
@@ -69,6 +69,10 @@ struct Sidecar {
     old_processes: Vec<OldProcess>,
     /// Why the last upgrade has failed.
     upgrade_error: RefCell<Option<String>>,
+    /// The identity in use, until it is in the state directory.
+    unsaved_identity: tokio::sync::Mutex<Option<StoredIdentity>>,
+    /// Why that identity cannot be stored.
+    save_error: RefCell<Option<String>>,
 }
 
 impl Sidecar {
@@ -129,6 +133,8 @@ pub(crate) async fn run(arguments: Arguments) -> Result<()> {
         stale_count: Cell::new(0),
         old_processes: Vec::new(),
         upgrade_error: RefCell::default(),
+        unsaved_identity: tokio::sync::Mutex::default(),
+        save_error: RefCell::default(),
     };
     let proxy = Proxy::start(&sidecar, inherited.is_some())?;
     match inherited {
@@ -142,6 +148,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<()> {
         error = control::run(&sidecar) => Err(error),
         () = follow(&sidecar, &proxy) => Ok(None),
         () = admin::serve(admin, &sidecar, &proxy) => Ok(None),
+        never = enrollment::keep_saving(&sidecar) => match never {},
         never = old_processes::update(&sidecar) => match never {},
         successor = shutdown::run(&sidecar, &proxy, &exclusive, &mut signals) => Ok(successor),
     };
@@ -185,10 +192,15 @@ async fn follow(sidecar: &Sidecar, proxy: &Proxy) {
                 proxy.check_again(sidecar).await;
             }
         }
+        let (status, save_error) =
+            (proxy.update_status(sidecar, phase), sidecar.save_error.borrow().clone());
         let status = SidecarStatus {
+            // A rotation must wait, or a restart would bring back a certificate from the old CA.
+            ca_generation: status.ca_generation.filter(|_| save_error.is_none()),
+            health_reason: status.health_reason.or(save_error),
             upgrade_error: sidecar.upgrade_error.borrow().clone(),
             old_process_count: sidecar.old_processes.iter().filter_map(OldProcess::channel).count(),
-            ..proxy.update_status(sidecar, phase)
+            ..status
         };
         if is_confirmed {
             sidecar.stored.take();

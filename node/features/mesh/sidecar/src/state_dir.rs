@@ -2,6 +2,7 @@
 //!
 //! Invariant: a file is replaced atomically and is readable only by its owner, and one process uses the directory.
 
+use std::collections::BTreeSet;
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, Write};
 use std::os::unix::fs::DirBuilderExt;
@@ -25,6 +26,9 @@ pub(super) struct StoredIdentity {
     pub(super) name: String,
     pub(super) chain_pem: String,
     pub(super) key_pem: String,
+    /// The ID of the ticket that it had when a rotation replaced that ticket's CA.
+    #[serde(default)]
+    pub(super) retired_ticket: Option<String>,
 }
 
 /// The latest that the cluster has sent.
@@ -34,12 +38,32 @@ pub(super) struct Received {
     pub(super) index: u64,
     pub(super) config: Option<Arc<SidecarConfig>>,
     pub(super) revoked: Vec<String>,
+    /// Those of them that it knew before the cluster was restored. The backup may lack them.
+    #[serde(default)]
+    pub(super) revoked_earlier: Vec<String>,
     /// Why a later configuration could not be decoded.
     #[serde(skip)]
     pub(super) error: Option<String>,
     /// Whether it is from before a restart, and the cluster has not confirmed it yet.
     #[serde(skip)]
     pub(super) is_stored: bool,
+}
+
+impl Received {
+    /// Adds what the sidecar knows better than a cluster that was recently restored.
+    pub(super) fn keep_from(&mut self, current: &Self, now_s: u64) {
+        self.revoked_earlier.clear();
+        let Some((new, old)) = self.config.as_ref().zip(current.config.as_ref()) else { return };
+        let mut both = new.confirmed.iter().zip(&old.confirmed);
+        let earlier = match both.any(|(new, old)| new.is_of_same_restore(old)) {
+            true => &current.revoked_earlier,
+            false => &current.revoked,
+        };
+        let Some(config) = new.with_members_of(old, earlier, now_s) else { return };
+        let revoked: BTreeSet<_> = self.revoked.iter().chain(earlier).cloned().collect();
+        (self.config, self.revoked) = (Some(Arc::new(config)), revoked.into_iter().collect());
+        self.revoked_earlier.clone_from(earlier);
+    }
 }
 
 impl Stored for StoredIdentity {

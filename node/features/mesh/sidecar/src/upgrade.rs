@@ -28,7 +28,7 @@ use super::old_processes::{Activity, OldProcess};
 use super::proxy::{Phase, Proxy};
 use super::shutdown::next_stop;
 use super::state_dir::Received;
-use super::{Exclusive, Sidecar};
+use super::{Exclusive, Sidecar, enrollment};
 
 const UPGRADE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a new process that has failed may take to exit before it is killed.
@@ -110,6 +110,11 @@ async fn start_successor(
         std::process::id() != 1,
         "the container would stop when this process exits; replace the container instead"
     );
+    // The new process reads its identity from the state directory.
+    enrollment::save(sidecar).await;
+    if let Some(error) = &*sidecar.save_error.borrow() {
+        bail!("{error}");
+    }
     let older: Vec<_> = sidecar.old_processes.iter().filter_map(OldProcess::channel).collect();
     ensure!(
         older.len() < OLD_PROCESS_MAX_COUNT,

@@ -122,12 +122,17 @@ pub(super) fn statuses(
         });
     let unknown = unknown(state, reports).map(|it| {
         let source = it.source.map(|ip| format!(" from {ip}")).unwrap_or_default();
+        let remedy = match (state.config.mesh_services.get(&it.service), it.source) {
+            (None, _) => "create its mesh service, which does not exist",
+            (Some(_), None) => "let it reach the cluster, or revoke it",
+            (Some(_), Some(_)) => "give it a new token, or revoke it",
+        };
         WorkloadStatus {
             service: it.service.clone(),
             name: it.name(),
             state: WorkloadState::Unhealthy,
             health_reason: Some(format!(
-                "it connects{source} with a valid certificate, but the cluster has no record of it, as after a restore; let it reach the cluster, give it a new token, or revoke it"
+                "it connects{source} with a valid certificate, but the cluster has no record of it, as after a restore; {remedy}"
             )),
             ..WorkloadStatus::default()
         }

@@ -166,10 +166,8 @@ async fn dead(
             );
         }
         let state = if is_dead { WorkloadState::Offline } else { stored.state };
-        // A firewall may keep only the new cluster from it, so callers go by their own members.
-        let is_restored = stored.is_restored && (!is_dead || probe == Probe::Unreachable);
         (is_dead || fault != stored.fault)
-            .then(|| (id.clone(), Registration { state, fault, is_restored, ..stored.clone() }))
+            .then(|| (id.clone(), Registration { state, fault, ..stored.clone() }))
     });
     changed.collect()
 }

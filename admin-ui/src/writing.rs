@@ -15,6 +15,7 @@ use std::sync::Arc;
 
 use ballast_client::{HistoryQuery, WriteOptions};
 use ballast_model::history::RollbackRequest;
+use ballast_model::spec::discovery_source::CONTROLLER;
 use ballast_model::{Kind, Plan, PlanOptions, Problem, ResourceRef};
 use leptos::prelude::ReadUntracked;
 use leptos::task::spawn_local;
@@ -107,7 +108,15 @@ impl Writer {
         self.live.refresh();
         let written = written.map_err(|error| explain_write(&error))?;
         let title = sentence(&kind::title(kind, name));
-        let title = say!("{title} saved", title);
+        let is_from_labels = document["labels"]["ballast.lb/controller"] == CONTROLLER;
+        let title = match is_from_labels
+            && written.value["spec"]["domains"] != document["spec"]["domains"]
+        {
+            true => {
+                say!("{title} keeps its domains, because they come from container labels", title)
+            }
+            false => say!("{title} saved", title),
+        };
         let made = written.value.get("revision").and_then(Value::as_u64);
         // If nothing changed, there is nothing to undo.
         if kind.is_declarable() && made != revision {

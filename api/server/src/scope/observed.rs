@@ -94,6 +94,10 @@ pub fn limit_diagnostics(scope: &Scope, config: &Config, all: &mut Vec<Diagnosti
             let error = "an administrator can see the cause".to_owned();
             return Some(NotifierProblem::Failing { notifier, node, error }.into());
         }
+        // The labels of a shared source name the sites and domains of others.
+        if diagnostic.code == "discovery_site_refused" {
+            return None;
+        }
         // A resource that only another location has is reported on that location, which may be shared.
         if let Some(RoutingProblem::ConfigurationDiffers { kind, name, .. }) = diagnostic.read()
             && !sees(kind, &name)

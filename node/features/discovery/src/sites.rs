@@ -31,6 +31,8 @@ pub(crate) type Claims = BTreeSet<(SiteClaim, String)>;
 pub(crate) enum Part {
     Domain(String),
     Source(String),
+    /// Being enabled while its domains are not allowed.
+    Grace,
 }
 
 pub(crate) struct Refusal {
@@ -127,6 +129,11 @@ pub(crate) fn plan(
         };
         let delay_s = |part: &Part| if is_awaited(part) { 0 } else { settings.delete_after_s };
         claimed.extend(unclaimed.into_iter().filter(|it| !is_over((name, it), delay_s(it))));
+        // The containers of a site that was rolled out to another service left long ago, so it needs a delay of its own.
+        let is_revoked = config.sites.get(name).is_some_and(|it| !allows(settings, &it.spec));
+        if is_revoked && !is_over((name, &Part::Grace), settings.delete_after_s) {
+            claimed.insert(Part::Grace);
+        }
         let edits = edits(config, name, settings, &claimed);
         if edits.is_empty() {
             continue;
@@ -382,6 +389,7 @@ fn edits(config: &Config, name: &str, settings: &LabelSites, parts: &BTreeSet<Pa
     if domains.is_empty() || sources.is_empty() {
         // A site that was created again would lack what someone has added, such as authentication.
         if is_customized(config, name) {
+            let site = site.filter(|_| !parts.contains(&Part::Grace));
             return site.and_then(|it| suspend_or_resume(it, settings)).into_iter().collect();
         }
         return site.map(delete).into_iter().chain(pool.map(delete)).collect();
@@ -429,8 +437,7 @@ fn is_customized(config: &Config, name: &str) -> bool {
 
 /// Disables a site without containers while its domains are not allowed, and enables it again when they are.
 fn suspend_or_resume(site: &Resource<SiteSpec>, settings: &LabelSites) -> Option<Edit> {
-    let is_allowed =
-        site.spec.domains.iter().all(|domain| settings.domains.iter().any(|it| covers(it, domain)));
+    let is_allowed = allows(settings, &site.spec);
     let mut draft = site.to_draft();
     if is_allowed {
         draft.labels.remove(SUSPENDED)?;
@@ -441,6 +448,10 @@ fn suspend_or_resume(site: &Resource<SiteSpec>, settings: &LabelSites) -> Option
     }
     draft.spec.enabled = is_allowed;
     Some(Edit::put(AnyDraft::Site(draft), &site.uid).only_if(Precondition::Revision(site.revision)))
+}
+
+fn allows(settings: &LabelSites, site: &SiteSpec) -> bool {
+    site.domains.iter().all(|domain| settings.domains.iter().any(|it| covers(it, domain)))
 }
 
 fn new_site(pool: &str) -> SiteSpec {

@@ -18,6 +18,7 @@ use ballast_model::{
     AnyDraft, Command, CommandBody, Config, Edit, EditAction, Kind, Origin, Outcome,
     ProvisionalChange, ResourceRef,
 };
+use ballast_raft_store::History;
 use tokio::time::sleep;
 
 use crate::analysis::{HANGING_MAX_S, Sample, Verdict, decide};
@@ -64,12 +65,12 @@ async fn check(app: &App, change: &ProvisionalChange) {
         ))
     });
     let undone: Vec<_> = undone.collect();
-    let earlier = config.edited(change.rollback_edits(), 0, 0).ok();
+    let rollouts = failed_rollouts(config, &history, at_s.saturating_sub(periods::SEARCH_S));
     let mut measured = Vec::new();
     for resource in affected.iter().filter(|it| matches!(it.kind, Kind::Site | Kind::VirtualServer))
     {
         let own = undone.iter().filter(|it| it.1.contains(resource)).map(|it| it.0.clone());
-        let own = own.chain(earlier.as_ref().and_then(|it| failed_rollout(it, resource)));
+        let own = own.chain(rollouts.iter().filter(|it| it.0 == *resource).map(|it| it.1.clone()));
         let before = periods::baseline(at_s, &own.collect::<Vec<_>>());
         let (periods, has_all_nodes) = periods::read(app, config, resource, (before, at_s)).await;
         obstacle = obstacle.or((!has_all_nodes).then_some((CheckFailure::SilentNode, None)));
@@ -126,13 +127,36 @@ fn is_harmless(failed: &FailedCheck) -> bool {
         && after.request_count > 2 * (after.error_count + after.client_error_count)
 }
 
-/// When a site's last rollout had an effect, in seconds since the Unix epoch, if it was rolled back or aborted.
-fn failed_rollout(config: &Config, resource: &ResourceRef) -> Option<Range<u64>> {
-    let site = config.sites.get(&resource.name).filter(|_| resource.kind == Kind::Site)?;
-    let rollout = site.spec.rollout.as_ref();
-    let rollout = rollout
-        .filter(|it| matches!(it.state, RolloutState::RolledBack | RolloutState::Aborted))?;
-    Some(rollout.started_at_ms? / 1_000..rollout.changed_at_ms / 1_000 + HANGING_MAX_S)
+/// When the rollouts that were rolled back or aborted since `since_s` had an effect, by site, in seconds since the Unix epoch.
+/// A later change removes a rollout from its site, so this reads the site's earlier versions too.
+fn failed_rollouts(
+    config: &Config,
+    history: &History,
+    since_s: u64,
+) -> Vec<(ResourceRef, Range<u64>)> {
+    let mut change_counts = BTreeMap::<_, usize>::new();
+    let recent = history.records().rev().take_while(|it| it.at_ms / 1_000 >= since_s);
+    for changed in recent.flat_map(|it| &it.changed).filter(|it| it.resource.kind == Kind::Site) {
+        *change_counts.entry(&changed.resource).or_default() += 1;
+    }
+    let mut periods = Vec::new();
+    for (site, count) in change_counts {
+        let earlier = history.versions_of(site.clone()).take(count).filter_map(|it| match it.1 {
+            AnyDraft::Site(draft) => draft.spec.rollout,
+            _ => None,
+        });
+        let all =
+            earlier.chain(config.sites.get(&site.name).and_then(|it| it.spec.rollout.clone()));
+        let failed =
+            all.filter(|it| matches!(it.state, RolloutState::RolledBack | RolloutState::Aborted));
+        periods.extend(failed.filter_map(|it| {
+            Some((
+                site.clone(),
+                it.started_at_ms? / 1_000..it.changed_at_ms / 1_000 + HANGING_MAX_S,
+            ))
+        }));
+    }
+    periods
 }
 
 /// Whether the rollback `edit` would give a site or virtual server a domain, a virtual server or a socket that it now lacks.
@@ -155,6 +179,10 @@ fn is_narrowed(config: &Config, edit: &Edit) -> bool {
 pub(crate) fn affected_by(config: &Config, mut open: Vec<ResourceRef>) -> BTreeSet<ResourceRef> {
     let mut users = BTreeMap::<_, Vec<_>>::new();
     config.visit_references(|kind, name, reference| {
+        // A source only names the virtual servers for its sites. They have no effect on its pools.
+        if (kind, reference.target.kind) == (Kind::DiscoverySource, Kind::VirtualServer) {
+            return;
+        }
         users
             .entry(reference.target)
             .or_default()
@@ -182,13 +210,15 @@ fn judge(
     measured: &[(ResourceRef, Periods)],
     within_s: u64,
     obstacle: Option<Obstacle>,
-) -> Result<(), FailedCheck> {
+) -> Result<(), Box<FailedCheck>> {
     let mut settings = RolloutSettings::new("");
     settings.step_s = u32::try_from(within_s / 2).unwrap_or(u32::MAX);
-    let failed = |cause, resource: Option<&ResourceRef>, sample: &Sample| FailedCheck {
-        cause,
-        resource: resource.cloned(),
-        comparison: sample.comparison(),
+    let failed = |cause, resource: Option<&ResourceRef>, sample: &Sample| {
+        Box::new(FailedCheck {
+            cause,
+            resource: resource.cloned(),
+            comparison: sample.comparison(),
+        })
     };
     let mut sum = Sample::default();
     for (resource, periods) in measured {

@@ -19,7 +19,7 @@ const BEFORE_S: u64 = 5 * 60;
 /// The latest period of at least this length is preferred to an earlier, longer one.
 const RECENT_MIN_S: u64 = 60;
 /// How far back that period is looked for.
-const SEARCH_S: u64 = 30 * 60;
+pub(crate) const SEARCH_S: u64 = 30 * 60;
 /// Of the time after the change, at most the latest hour is read.
 const AFTER_MAX_S: u64 = 60 * 60;
 /// With fewer requests, the period before the change says nothing.

@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use ballast_model::spec::site::rollout::{RolloutAction, RolloutState};
 use ballast_model::status::ClusterStatus;
 use ballast_test_support::queueing::Generator;
-use ballast_test_support::wait::wait_for;
+use ballast_test_support::wait::{wait_for, wait_for_some};
 use ballast_test_support::{Cluster, Lab};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -196,4 +197,30 @@ async fn a_check_with_little_traffic_does_not_roll_back_to_a_dead_pool() -> Resu
     let is_settled = async || client.unconfirmed().await.is_ok_and(|it| it.is_empty());
     wait_for("the check", LIMIT, is_settled).await?;
     shop.expect("a=b", "v2").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_check_does_not_compare_with_the_time_of_an_aborted_rollout() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let mut shop = Shop::start(Cluster::one_node(&lab).await?, |_| {}).await?;
+    shop.roll_out().await?;
+    shop.wait_until(|it| it.state == RolloutState::Running).await?;
+    let load = shop.load(0);
+    // Enough for a whole step of the metrics history.
+    wait_for("traffic during the rollout", LIMIT, async || load.count() > 3_500).await?;
+    shop.control(RolloutAction::Abort).await?;
+    shop.origins[1].change(|it| it.failure_percent = 50.0);
+    shop.file["sites"][0]["spec"]["pool"] = json!("v2");
+    let mut options = ballast_client::ApplyOptions::default();
+    (options.confirm_within_ms, options.write.auto_confirm) = (Some(600_000), true);
+    shop.cluster.client().apply_with(&shop.file, &options).await?;
+    let failure = wait_for_some("the rollback", LIMIT, async || {
+        let all = shop.cluster.status().await.ok()?.diagnostics;
+        all.into_iter().find(|it| it.code == "change_failed_check")
+    })
+    .await?;
+    // Without a baseline, the check compares the change's own requests with the same ones without errors.
+    let count = |period: &str| &failure.parameters[period]["request_count"];
+    ensure!(count("before") == count("after"), "{}", failure.message);
+    Ok(())
 }

@@ -77,7 +77,7 @@ async fn reconcile(app: &App, before: &Round) -> Round {
 /// Returns whether the log accepts entries. The next round repeats what has failed.
 async fn write(app: &App, service: &str, edits: Vec<Edit>) -> bool {
     let origin = Origin { actor: format!("node/{}", app.store.node_name()), ..Origin::default() };
-    let note = match edits.iter().all(|it| matches!(it.action, EditAction::Delete { .. })) {
+    let note = match edits.iter().all(|it| matches!(it.action, EditAction::Delete)) {
         true => format!(
             "deleted, because no container has labels for service {service} that are allowed"
         ),

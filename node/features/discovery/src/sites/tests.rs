@@ -235,11 +235,11 @@ fn an_edited_site_keeps_its_settings_and_is_never_deleted() {
         (&*domains(&config, "shop"), config.sites.get("shop").unwrap().spec.body_max_bytes),
         ("www.test", Some(5))
     );
-    let (config, _) = apply(
-        &with(&config, Kind::DiscoverySource, source("a", "*.other")),
-        &["a shop www.test"],
-        true,
-    );
+    let config = with(&config, Kind::DiscoverySource, source("a", "*.other"));
+    let early =
+        plan(&config, (&Claims::new(), &BTreeSet::new()), |(_, part), _| *part != Part::Grace);
+    assert!(early.changes.is_empty(), "it keeps serving for delete_after_s");
+    let (config, _) = apply(&config, &["a shop www.test"], true);
     assert!(!config.sites.get("shop").unwrap().spec.enabled, "its domain is no longer allowed");
     let allowed = with(&config, Kind::DiscoverySource, source("a", "*.test"));
     for (config, is_enabled) in [(config, false), (allowed, true)] {

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Config;
-use crate::PoolService;
 use crate::base::resource::ResourceRef;
 use crate::config::edits::{Edit, EditAction};
 use crate::config::rejection::Rejection;
+use crate::spec::pool::services::PoolService;
 
 impl Config {
     /// Whether both name the same service of the same server, perhaps through different discovery sources.

@@ -132,7 +132,10 @@ pub fn plan(config: &Config, index: u64, drafts: &[AnyDraft], options: &PlanOpti
         let declared: BTreeSet<_> = items.iter().map(|item| item.resource.clone()).collect();
         items.extend(undeclared(config, &declared, options));
         let deleted = items.iter().filter(|item| item.action == PlanAction::Delete);
-        warnings.extend(deleted.filter_map(|item| incident::of_deletion(config, &item.resource)));
+        for PlanItem { resource, .. } in deleted {
+            warnings.extend(incident::of_deletion(config, resource));
+            warnings.extend(pools::of_rename(config, resource, drafts));
+        }
     }
     warnings.extend(auth::warnings(config, drafts));
     warnings.extend(loops::warnings(config, drafts));

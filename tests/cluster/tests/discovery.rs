@@ -148,6 +148,41 @@ async fn no_request_is_lost_when_consul_restarts_or_all_its_instances_are_replac
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Consul; run `cargo xtask discovery`"]
+async fn a_renamed_pool_and_a_rollback_keep_the_members_while_consul_hangs() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let (pair, consul, _origins) = with_consul(&lab).await?;
+    let (client, mut options) = (pair.cluster.client(), ballast_client::ApplyOptions::default());
+    let mut other = pair.file.clone();
+    other["pools"][0]["spec"]["services"][0]["service"] = "typo".into();
+    let warns = async |file: &Value| {
+        let mut options = ballast_client::ApplyOptions::default();
+        options.write.dry_run = true;
+        let warnings = client.apply_with(file, &options).await?.value.plan.warnings;
+        anyhow::Ok(warnings.iter().any(|it| it.contains("has been discovered")))
+    };
+    ensure!(warns(&other).await?);
+
+    let load = pair.load().await?;
+    consul.process.sigstop()?;
+    pair.expect_problem("discovery_failing", Some("no complete response")).await?;
+    let mut renamed = pair.file.clone();
+    (renamed["pools"][0]["name"], renamed["sites"][0]["spec"]["pool"]) =
+        ("new".into(), "new".into());
+    ensure!(!warns(&renamed).await? && warns(&other).await?);
+    pair.ctl("member drain shop a").await?;
+    options.plan.prune = true;
+    let warnings = client.apply_with(&renamed, &options).await?.value.plan.warnings;
+    ensure!(warnings.iter().any(|it| it.contains("out of service there: a.")), "{warnings:?}");
+    expect_no_loss(load).await?;
+
+    client.apply_with(&other, &options).await?;
+    pair.expect_problem("site_unserved", Some("has been discovered")).await?;
+    client.apply_with(&pair.file, &options).await?;
+    pair.expect_members(&["a", "b"]).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs Consul and root; run `cargo xtask discovery`"]
 async fn a_node_that_cannot_reach_consul_takes_its_members_from_the_other_node() -> Result<()> {
     let lab = Lab::namespaces()?;
@@ -397,6 +432,13 @@ async fn containers_are_kept_across_a_reload_but_not_across_a_restart() -> Resul
     }
     pair.expect_members(&["a", "b"]).await?;
     podman.service.take().context("it runs")?.kill()?;
+    pair.expect_problem("discovery_failing", Some("cannot connect")).await?;
+    let mut other = pair.file.clone();
+    other["pools"][0]["spec"]["services"][0]["service"] = "other".into();
+    pair.cluster.apply(&other).await?;
+    pair.expect_members(&[]).await?;
+    pair.cluster.apply(&pair.file).await?;
+    pair.expect_members(&["a", "b"]).await.context("from the last listing")?;
     pair.cluster.nodes[0].upgrade(LIMIT).await?;
     pair.expect_members(&["a", "b"]).await?;
     podman.run("stop --time=1 a").await?;
@@ -453,6 +495,16 @@ async fn labels_create_a_site_within_the_allowed_domains() -> Result<()> {
             .await?;
         ensure!(pair.ctl("export").await?.contains("shop.test") == is_exported);
     }
+    let green = json!({ "services": [{ "source": "src", "service": "green" }] });
+    pair.cluster.apply(&json!({ "pools": [{ "name": "green", "spec": green }] })).await?;
+    let move_to = async |pool: &str| {
+        let (patch, options) = (json!({ "spec": { "pool": pool } }), Default::default());
+        pair.cluster.client().patch::<SiteSpec>("shop", &patch, &options).await.map(drop)
+    };
+    move_to("green").await?;
+    pair.ctl(&format!("rollback --to {without_sites} --yes")).await?;
+    pair.ctl("get pool green").await.context("the site uses it")?;
+    move_to("shop").await?;
     ensure!(pair.ctl("get discovery-source src").await?.contains("blog,shop"));
 
     podman.run("rm --force --time=0 a").await?;

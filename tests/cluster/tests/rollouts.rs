@@ -423,3 +423,24 @@ async fn the_canary_takes_all_clients_while_the_stable_pool_is_down() -> Result<
     );
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_protected_site_is_not_rolled_out_to_containers_that_another_pool_serves() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let mut shop = Shop::start(Cluster::one_node(&lab).await?, |_| {}).await?;
+    let url = format!("unix://{}/engine.sock", shop.cluster.nodes[0].host().dir()?.display());
+    let sites = json!({ "domains": ["*.test"], "virtual_servers": ["http"] });
+    let services = json!({ "services": [{ "source": "engine", "service": "shop2" }] });
+    shop.file["discovery_sources"] =
+        json!([{ "name": "engine", "spec": { "type": "docker", "url": url, "sites": sites } }]);
+    shop.file["pools"] =
+        json!([{ "name": "v2", "spec": services }, { "name": "public", "spec": services }]);
+    shop.file["sites"][0]["spec"]["protections"] =
+        json!([{ "name": "office", "allow_sources": ["192.0.2.0/24"] }]);
+    shop.cluster.apply(&shop.file).await?;
+    let refusal = format!("{:?}", shop.roll_out().await.err().context("it has started")?);
+    ensure!(refusal.contains("pool public selects too"), "{refusal}");
+    shop.file["pools"][1]["spec"]["services"][0]["service"] = "other".into();
+    shop.cluster.apply(&shop.file).await?;
+    shop.roll_out().await
+}

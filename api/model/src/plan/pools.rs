@@ -1,14 +1,51 @@
-//! Warnings about pool settings that depend on the cluster, or on other settings, to work.
+//! Warnings about pools that depend on the cluster, on other settings, or on what a change replaces.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use super::Warning;
+use crate::base::kind::Kind;
 use crate::base::message::Message;
-use crate::config::Config;
+use crate::base::resource::ResourceRef;
+use crate::config::{AnyDraft, Config};
 use crate::message;
 use crate::spec::node::NodeRole;
 use crate::spec::pool::dns::DnsMember;
-use crate::spec::pool::{MemberSpec, PoolSpec};
+use crate::spec::pool::{AdminState, MemberSpec, PoolSpec};
+
+/// Warns if a new pool takes the place of the `deleted` one, and would enable members that are out of service there.
+pub(super) fn of_rename(
+    config: &Config,
+    deleted: &ResourceRef,
+    drafts: &[AnyDraft],
+) -> Option<Warning> {
+    let old = &config.pools.get(&deleted.name).filter(|_| deleted.kind == Kind::Pool)?.spec;
+    let out: Vec<_> =
+        old.members.iter().filter(|it| it.admin_state != AdminState::Enabled).collect();
+    if out.is_empty() && old.discovered_states.is_empty() {
+        return None;
+    }
+    drafts.iter().find_map(|draft| {
+        let AnyDraft::Pool(draft) = draft else { return None };
+        let new = Some(&draft.spec).filter(|_| config.pools.get(&draft.name).is_none())?;
+        let is_enabled = |member: &MemberSpec| {
+            let mut same = new.members.iter().filter(|it| it.endpoint() == member.endpoint());
+            same.any(|it| it.admin_state == AdminState::Enabled)
+        };
+        let has_same_origin = new.services.iter().any(|it| old.services.iter().any(|old| old.key() == it.key()))
+            || new.dns_members.iter().any(|it| old.dns_members.iter().any(|old| old.host == it.host));
+        let discovered = old.discovered_states.iter().filter(|_| has_same_origin).map(|it| it.member.as_str().into());
+        let members: Vec<_> = out.iter().filter(|it| is_enabled(it)).map(|it| it.name()).chain(discovered).collect();
+        let message = message!(
+            "plan.renamed_pool_enabled",
+            "it replaces pool {pool}, and enables members that are out of service there: {members}; create it first, and \
+             take them out of service before clients use it",
+            pool = deleted.name,
+            members = members.join(", ")
+        );
+        (!members.is_empty()).then(|| Warning::about("members_enabled_again", Kind::Pool, &draft.name, message))
+    })
+}
 
 /// Warns if TLS or the PROXY protocol is turned on or off while the members keep their ports.
 pub(super) fn changed_protocol(

@@ -4,6 +4,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::message::MessageKey;
 
+/// Most names of services in a status.
+pub const AVAILABLE_MAX_COUNT: usize = 256;
+
 /// What one traffic node sees in a discovery source.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]

@@ -2,13 +2,15 @@
 //!
 //! Invariant: operations on the whole configuration leave them alone, unless the caller selects them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ballast_model::plan::{Plan, PlanAction, Warning};
 use ballast_model::spec::discovery_source;
 use ballast_model::spec::site::certificate_name;
-use ballast_model::{AnyDraft, Config, Edit, EditAction, Kind, Message, Spec, message};
+use ballast_model::{
+    AnyDraft, Config, Edit, EditAction, Kind, Message, ResourceRef, Spec, message,
+};
 
 use crate::base::failure::{Answer, Failure};
 
@@ -107,10 +109,26 @@ pub(crate) fn spare_label_sites(config: &Config, edits: &mut Vec<Edit>) {
         owner(config, kind, name).is_some_and(|it| it == discovery_source::CONTROLLER)
     };
     let sites = config.sites.iter().filter(|it| is_created(Kind::Site, &it.name));
-    let certificates: BTreeSet<_> = sites.map(|it| certificate_name(&it.name)).collect();
+    let sites: Vec<_> = sites.collect();
+    let certificates: BTreeSet<_> = sites.iter().map(|it| certificate_name(&it.name)).collect();
+    // A site that the rollback leaves as it is keeps what it uses, such as the pool that it was rolled out to.
+    let put: BTreeSet<_> = edits.iter().filter(|it| !is_deletion(it)).map(Edit::resource).collect();
+    let mut open: Vec<_> =
+        sites.iter().map(|it| ResourceRef { kind: Kind::Site, name: it.name.clone() }).collect();
+    let (mut references, mut used) = (BTreeMap::<_, Vec<_>>::new(), BTreeSet::new());
+    config.visit_references(|kind, name, it| {
+        references.entry(ResourceRef { kind, name: name.to_owned() }).or_default().push(it.target);
+    });
+    while let Some(resource) = open.pop() {
+        if !put.contains(&resource) {
+            open.extend(references.remove(&resource).unwrap_or_default());
+        }
+        used.insert(resource);
+    }
     edits.retain(|it| {
         !is_deletion(it)
             || !(is_created(it.kind, &it.name)
+                || used.contains(&it.resource())
                 || it.kind == Kind::Certificate && certificates.contains(&it.name))
     });
 }

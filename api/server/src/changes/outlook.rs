@@ -6,12 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ballast_clock::now_s;
 use ballast_model::diagnostic::{CertificateProblem, ServingProblem};
+use ballast_model::discovery::{AVAILABLE_MAX_COUNT, DiscoveryStatus};
 use ballast_model::plan::Plan;
 use ballast_model::status::{
     CertificateState, Health, MemberStatus, NodeReport, NodeStatus, OutageCause, PoolOutage,
 };
 use ballast_model::{
-    AdminState, Config, Diagnostic, DnsMember, Kind, MemberSpec, PoolSpec, Resource,
+    AdminState, Config, Diagnostic, DnsMember, Kind, MemberSpec, PoolService, PoolSpec, Resource,
 };
 use ballast_tls::leaf;
 
@@ -167,6 +168,9 @@ fn predict_status(now: &Config, next: &Config, status: &mut NodeStatus) {
                 && before.spec.services == pool.spec.services
         });
         let before = before.map(|outage| outage.cause).filter(|_| names_stay);
+        let before = before.or_else(|| {
+            finds_nothing([now, next], pool, &status.discovery).then_some(OutageCause::NoMembers)
+        });
         expect_outage(status, pool, &members, before);
         status.members.extend(members);
     }
@@ -177,6 +181,32 @@ fn predict_status(now: &Config, next: &Config, status: &mut NodeStatus) {
     status
         .members
         .extend(seen.iter().filter(|member| !replaced.contains(member.pool.as_str())).cloned());
+}
+
+/// Whether all of the pool's services are new to it, and their sources fail or do not have them. A service that another pool
+/// has members from passes those on.
+fn finds_nothing(
+    [now, next]: [&Config; 2],
+    pool: &Resource<PoolSpec>,
+    sources: &[DiscoveryStatus],
+) -> bool {
+    let earlier = now.pools.get(&pool.name).map(|it| &it.spec.services[..]).unwrap_or_default();
+    let is_missing = |service: &PoolService| {
+        let Some(source) = sources.iter().find(|it| it.name == service.source) else {
+            return false;
+        };
+        let key = service.key();
+        let is_known = earlier.iter().any(|it| it.service == service.service)
+            || source.services.iter().any(|it| it.service == key && it.member_count > 0);
+        let may_be_listed = source.available.len() >= AVAILABLE_MAX_COUNT
+            || source.available.iter().any(|it| it.eq_ignore_ascii_case(&service.service));
+        let [old, new] =
+            [now, next].map(|it| it.discovery_sources.get(&source.name).map(|it| &it.spec));
+        let is_current = old == new && (source.is_connected || source.error.is_some());
+        !is_known && !may_be_listed && is_current && source.relayed_by.is_none()
+    };
+    let spec = &pool.spec;
+    !spec.services.is_empty() && spec.dns_members.is_empty() && spec.services.iter().all(is_missing)
 }
 
 /// Records an outage if the pool would have no member for new clients. Discovered members are not known in advance, so a

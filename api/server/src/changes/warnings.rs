@@ -80,7 +80,10 @@ pub(crate) fn of_write(
 ) -> Vec<String> {
     let node = &*app.node;
     let (mut plan, one, none) = (Plan::default(), BTreeSet::from([name]), BTreeSet::new());
-    plan.warn(controlled::overwritten(after, kind, name));
+    let rollouts = [before, after].map(|it| it.sites.get(name).map(|it| &it.spec.rollout));
+    if kind != Kind::Site || rollouts[0].is_none() || rollouts[0] == rollouts[1] {
+        plan.warn(controlled::overwritten(after, kind, name));
+    }
     plan.warn(snat::warnings(before, after));
     if kind == Kind::IdentityProvider
         && let Some(provider) = after.identity_providers.get(name)

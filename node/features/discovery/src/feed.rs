@@ -94,6 +94,11 @@ impl Feed {
         }
     }
 
+    /// The listing from before a failure.
+    pub(crate) fn last_listing(&self) -> Option<Arc<Listing>> {
+        self.last.as_ref().filter(|_| self.has_failed).map(|it| Arc::clone(&it.0))
+    }
+
     pub(crate) fn accept(&mut self, Relayed { revision, node, listing, read_at, .. }: Relayed) {
         if self.has_failed
             && revision == self.source.resource.revision

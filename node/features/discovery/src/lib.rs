@@ -12,6 +12,7 @@ mod listing;
 mod members;
 mod problems;
 mod relay;
+mod removed;
 mod sites;
 mod sources;
 mod stored;

@@ -47,7 +47,7 @@ pub(crate) struct Members {
 }
 
 impl Members {
-    /// Starts with the members of a previous process.
+    /// Starts with the members of a previous process, or of another pool.
     pub(crate) fn remembered(present: Vec<DiscoveredMember>) -> Self {
         Self { present, ..Self::default() }
     }
@@ -208,6 +208,10 @@ impl Members {
 
     pub(crate) fn has_healthy(&self) -> bool {
         !self.is_empty && self.present.iter().any(|it| !self.held.contains(&it.instance))
+    }
+
+    pub(crate) fn present(&self) -> Vec<DiscoveredMember> {
+        self.present.clone()
     }
 
     pub(crate) fn all(&self) -> Vec<DiscoveredMember> {

@@ -254,7 +254,8 @@ fn refusal(
             && site.spec.domains.iter().any(|it| it != ANY_DOMAIN && covers(it, domain))
     });
     other.map(|it| match is_own(&it.labels) {
-        true if is_customized(config, &it.name) => message!(
+        // After a rollout, containers with the site's own name would get no traffic.
+        true if it.spec.pool == it.name && is_customized(config, &it.name) => message!(
             "discovery.domain_of_edited_site",
             "{domain} belongs to site {site}, which has been edited; to keep its settings, label the containers with \
              ballast.service={site}",
@@ -275,8 +276,8 @@ fn refusal(
 /// Refuses a new site for containers that are already served through a pool, where they may be protected. An existing site
 /// is refused only if it has no protections and that pool's site has some.
 fn bypass(config: &Config, service: &str, source: &str) -> Option<Message> {
-    let url = |name: &str| config.discovery_sources.get(name).map(|it| &it.spec.url);
-    let is_same = |it: &PoolService| it.service == service && url(&it.source) == url(source);
+    let claimed = PoolService::new(source, service);
+    let is_same = |it: &PoolService| config.is_same_service(it, &claimed);
     let is_new = config.pools.get(service).is_none();
     let is_open = config.sites.get(service).is_none_or(|it| it.spec.protections.is_empty());
     // By its own pool, a route or a rollout.

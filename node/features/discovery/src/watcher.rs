@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use ballast_balance::{DiscoveredMap, PoolDiscovered};
-use ballast_model::discovery::DiscoveryStatus;
+use ballast_model::discovery::{AVAILABLE_MAX_COUNT, DiscoveryStatus};
 use ballast_model::{Config, Message, PoolService, Protocol, Snapshot};
 use ballast_raft_store::ClusterKey;
 use tokio::sync::{Notify, mpsc, watch};
@@ -18,11 +18,9 @@ use tokio::time::sleep_until;
 use crate::feed::{Feed, FeedKey, FeedState};
 use crate::members::{Members, Occupants};
 use crate::relay::Relayed;
-use crate::sources::Source;
+use crate::removed::Removed;
+use crate::sources::{Latest, Source};
 use crate::stored;
-
-/// Most names of services in a status.
-const AVAILABLE_MAX_COUNT: usize = 256;
 
 /// Watches the discovery sources for a traffic node.
 pub struct Watcher {
@@ -62,6 +60,9 @@ struct Task {
     feeds: BTreeMap<FeedKey, Feed>,
     /// By pool and [`PoolService::key`].
     entries: BTreeMap<(String, String), Entry>,
+    removed: Removed,
+    /// Whether a change is waiting for its confirmation.
+    may_roll_back: bool,
     members: watch::Sender<DiscoveredMap>,
     report: watch::Sender<Report>,
 }
@@ -73,8 +74,17 @@ impl Watcher {
         let (snapshot, snapshots) = watch::channel(Arc::default());
         let (sender, members) = watch::channel(stored::load(state_dir, is_successor));
         let (reporter, report) = watch::channel(Report::default());
-        let (feeds, entries, wake) = Default::default();
-        let task = Task { keys, wake, feeds, entries, members: sender, report: reporter };
+        let (feeds, entries, wake, removed, may_roll_back) = Default::default();
+        let task = Task {
+            keys,
+            wake,
+            feeds,
+            entries,
+            removed,
+            may_roll_back,
+            members: sender,
+            report: reporter,
+        };
         let reported = report.clone();
         let keep = stored::keep(state_dir.to_owned(), members.clone(), move || {
             reported.borrow().local.clone()
@@ -145,6 +155,7 @@ impl Task {
                         return;
                     }
                     let snapshot = Arc::clone(&snapshots.borrow_and_update());
+                    self.may_roll_back = !snapshot.state.cluster.provisional.is_empty();
                     self.follow(&snapshot.state.config);
                 }
                 () = self.wake.notified() => {}
@@ -190,8 +201,7 @@ impl Task {
                     (pool.name.clone(), service.key()),
                     (service.source.clone(), source.query_for(service)),
                 );
-                let stored =
-                    || published.get(&key.0)?.get(&key.1).cloned().map(Members::remembered);
+                let stored = || inherit(&published, &key.0, service);
                 // An entry whose tags, port or source were edited keeps its members until the source responds.
                 let mut of_pool = entries
                     .range((pool.name.clone(), String::new())..)
@@ -235,6 +245,15 @@ impl Task {
                 );
             }
         }
+        // One list of containers serves all services, so the feed's last listing has theirs.
+        let gone = entries
+            .into_iter()
+            .filter(|it| it.1.feed.1.is_some() && !self.entries.contains_key(&it.0));
+        for ((_, key), Entry { feed, members, .. }) in gone {
+            if let Some(members) = members {
+                self.removed.add(key, feed.0, members, Instant::now());
+            }
+        }
         self.feeds.retain(|key, feed| wanted.get(key).is_some_and(|it| it.is_same(&feed.source)));
         for (key, source) in wanted {
             let feed = self.feeds.entry(key).or_insert_with_key(|key| {
@@ -254,8 +273,9 @@ impl Task {
             .iter()
             .map(|(key, feed)| (key.clone(), feed.stopped.borrow().clone()))
             .collect();
-        let results = self.feeds.iter_mut().map(|(key, feed)| (key, feed.take(key)));
+        let results = self.feeds.iter_mut().map(|(key, feed)| (key.clone(), feed.take(key)));
         let results: BTreeMap<_, _> = results.collect();
+        self.recall(&results, now);
         let healthy = self
             .entries
             .iter()
@@ -279,7 +299,7 @@ impl Task {
             members.remove_stopped(&stopped[&entry.feed], listing);
             let Some(listing) = listing else { continue };
             let others =
-                results.iter().filter(|(key, _)| key.0 == entry.feed.0 && ***key != entry.feed);
+                results.iter().filter(|(key, _)| key.0 == entry.feed.0 && **key != entry.feed);
             members.remove_reused(
                 listing,
                 &others.filter_map(|(_, it)| it.0.as_ref()?.as_deref().ok()),
@@ -291,6 +311,27 @@ impl Task {
         let all = self.entries.values_mut().flat_map(|it| &mut it.members);
         all.for_each(|it| it.note_aliases(&occupants, now));
         self.entries.values_mut().filter_map(|it| it.members.as_mut()?.expire(now)).min()
+    }
+
+    /// Gives the entries that are new while their source fails what was last known of their service.
+    fn recall(&mut self, results: &BTreeMap<FeedKey, (Latest, bool)>, now: Instant) {
+        let result = |key: &FeedKey| results.get(key).and_then(|it| it.0.as_ref());
+        let is_down = |source: &String| result(&(source.clone(), None)).is_some_and(Result::is_err);
+        for ((_, key), entry) in self.entries.iter_mut().filter(|it| it.1.members.is_none()) {
+            // A new feed takes seconds to notice a source that hangs.
+            let Some(has_failed) =
+                result(&entry.feed).map(Result::is_err).or(is_down(&entry.feed.0).then_some(true))
+            else {
+                continue;
+            };
+            entry.members = self.removed.get(key, has_failed);
+            if let Some(listing) = self.feeds.get(&entry.feed).and_then(Feed::last_listing) {
+                let members = entry.members.get_or_insert_default();
+                members.is_udp = entry.is_udp;
+                members.update(&entry.service, &listing, now);
+            }
+        }
+        self.removed.expire(now, |source| self.may_roll_back || is_down(source));
     }
 
     /// A pool whose members are unchanged keeps its `Arc`, so that it is not compiled again.
@@ -359,4 +400,13 @@ impl Task {
                 Report { sources, feeds, local, has_queried_all: it.has_queried_all || !is_waiting }
         });
     }
+}
+
+/// The members that a previous process had for this service of `pool`, or else those of another pool, as after a rename.
+fn inherit(published: &DiscoveredMap, pool: &str, service: &PoolService) -> Option<Members> {
+    let key = service.key();
+    let found =
+        published.get(pool).into_iter().chain(published.values()).find_map(|it| it.get(&key))?;
+    let present = found.iter().filter(|it| !it.is_leaving);
+    Some(Members::remembered(present.take(service.instance_max_count as usize).cloned().collect()))
 }

@@ -251,6 +251,15 @@ fn an_edited_site_keeps_its_settings_and_is_never_deleted() {
 }
 
 #[test]
+fn a_site_that_was_rolled_out_does_not_ask_for_its_former_service() {
+    let (config, _) = apply(&config(), &["a shop www.test"], true);
+    let mut document = json!(config.sites.get("shop").unwrap().to_draft());
+    document["spec"]["pool"] = "own".into();
+    let (_, refusals) = apply(&with(&config, Kind::Site, document), &["a renamed www.test"], true);
+    assert_eq!(refusals, ["discovery.domain_of_label_site"]);
+}
+
+#[test]
 fn a_source_that_loses_its_sites_setting_deletes_nothing() {
     let (config, _) = apply(&config(), &["a shop shop.test"], false);
     let plain = json!({ "name": "a", "spec": { "type": "docker", "url": "unix:///run/d.sock" } });

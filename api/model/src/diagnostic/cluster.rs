@@ -201,7 +201,7 @@ diagnoses! {
                 }
                 CheckFailure::Latency => phrase!("requests to {resource} took longer", resource),
                 CheckFailure::Traffic => phrase!("clearly fewer requests to {resource} succeeded", resource),
-                CheckFailure::Inconclusive => phrase!("there was too little traffic to tell"),
+                CheckFailure::Inconclusive => phrase!("too few requests were measured to tell"),
                 CheckFailure::Hanging => phrase!("many requests to {resource} were still waiting for a response", resource),
                 CheckFailure::SilentNode => phrase!("a node did not report its traffic"),
                 CheckFailure::Discovery => phrase!("a discovery source of {resource} failed, or listed no instance", resource),

@@ -68,6 +68,12 @@ diagnoses! {
         about Subject::new(Kind::MeshService, service);
         says "workloads {workloads} of mesh service {service} are primaries that can get writes; stop the old primary's \
               server, because a drain does not close its connections";
+        /// Sidecars reject the cluster, because they expect a CA that the mesh does not have. `fingerprint` has its first digits.
+        OtherCa(Warning, "mesh_other_ca") { mesh: String, sources: Vec<String>, fingerprint: String }
+        about Subject::new(Kind::Mesh, mesh);
+        says "the sidecars at {sources} reject mesh {mesh}, because they expect the CA {fingerprint}; give them a new token, or \
+              restore a backup that has that CA",
+            sources = some_of(sources);
         /// A node cannot accept sidecars.
         NotListening(Warning, "mesh_not_listening") { mesh: String, node: String, error: String }
         about Subject::new(Kind::Mesh, mesh);

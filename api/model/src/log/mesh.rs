@@ -317,6 +317,15 @@ impl MeshRegistry {
         self.workloads.iter().find(|(_, it)| it.service == service && it.name == name)
     }
 
+    /// Whether the sidecar of the stopped workload `id` has enrolled again: a running workload has its former name and its address.
+    pub fn is_replaced(&self, id: &str, workload: &Workload) -> bool {
+        let address = workload.registration.address;
+        let name = workload.name.strip_suffix(&suffixed("", id));
+        let heir = name.filter(|_| address.is_some() && workload.state() == WorkloadState::Offline);
+        heir.and_then(|name| self.find(&workload.service, name))
+            .is_some_and(|(_, it)| it.state().is_running() && it.registration.address == address)
+    }
+
     /// The IDs of the revoked workloads.
     pub fn revoked(&self) -> impl Iterator<Item = &String> {
         self.workloads

@@ -62,6 +62,8 @@ pub struct Member {
     pub monitors: Box<[String]>,
     /// The pool settings that do not apply to it.
     pub(crate) opt_out: Box<[PoolSetting]>,
+    /// Set for a drained mesh workload: its persistent sessions move to other members, but its connections stay open.
+    pub(crate) refuses_sessions: bool,
     /// Seeds its scores in rendezvous hashing; the same on every node.
     pub(crate) hash_seed: u64,
     /// Live state, shared by all workers and across recompilations.

@@ -444,11 +444,13 @@ impl<'a> Candidates<'a> {
     }
 
     fn holds_persistent(self, index: u32, now_ms: u64) -> bool {
-        let state = &self.pool.members()[index as usize].state;
+        let member = &self.pool.members()[index as usize];
+        let state = &member.state;
         // No other member has its sessions, so they try it even before it was probed.
         let may_be_up =
             || Standard::NotDown.is_met(state, now_ms) && !state.ejection.is_active(now_ms);
         state.admin.takes_persistent(now_ms)
+            && !member.refuses_sessions
             && (self.standard.is_met(state, now_ms) || may_be_up())
             && !self.is_being_tried(index)
             && !self.exclude.contains(&index)

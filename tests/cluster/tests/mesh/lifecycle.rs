@@ -5,6 +5,7 @@ use std::process::Command;
 use anyhow::{Result, ensure};
 use ballast_model::PlanOptions;
 use ballast_model::mesh::WorkloadState;
+use ballast_test_support::wait::wait_for_some;
 use ballast_test_support::{Cluster, Lab, Load, LoadOptions, Node, process, programs, wait_for};
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -195,5 +196,32 @@ async fn a_plan_refuses_to_prune_a_service_with_a_running_workload() -> Result<(
     let declared = json!({ "mesh_services": [{ "name": "intruder", "spec": {} }] });
     let planned = shop.cluster.client().plan(&declared, &prune).await;
     ensure!(planned.as_ref().is_err_and(|it| it.code() == Some("not_able")), "{planned:?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_drain_moves_persistent_sessions() -> Result<()> {
+    let shop = Shop::on_one_node().await?;
+    let server = json!({
+        "protocol": "http", "addresses": ["0.0.0.0"], "ports": [shop.ports.shop], "pool": "orders",
+        "persistence": { "type": "cookie", "name": "lb" },
+    });
+    let service = json!({ "pools": ["orders"], "allow": [{ "from": ["ingress"] }] });
+    let file = json!({
+        "virtual_servers": [{ "name": "shop", "spec": server }],
+        "mesh_services": [{ "name": "orders", "spec": service }],
+    });
+    shop.cluster.apply(&file).await?;
+    let jar = shop.cluster.operator().dir()?.join("cookies").display().to_string();
+    let server_of_session = async || {
+        let response =
+            curl(&shop.url("/"), &["--cookie", &jar, "--cookie-jar", &jar]).await.ok()?;
+        ["orders-1", "orders-2"].into_iter().find(|it| response.contains(it))
+    };
+    let first = wait_for_some("a session", LIMIT, &server_of_session).await?;
+    ensure!(server_of_session().await == Some(first));
+    shop.cluster.ctl().run(["mesh", "drain", "orders", first, "--wait"]).await?;
+    let next = server_of_session().await;
+    ensure!(next.is_some_and(|it| it != first), "{next:?}");
     Ok(())
 }

@@ -3,7 +3,7 @@
 use std::net::{Ipv4Addr, SocketAddr};
 
 use anyhow::{Context, Result, ensure};
-use ballast_model::mesh::{MeshTokenRequest, WorkloadState};
+use ballast_model::mesh::{MeshCaRequest, MeshTokenRequest, WorkloadState};
 use ballast_test_support::wait::wait_for_some;
 use ballast_test_support::{Cluster, Lab, Sidecar, sidecar, wait_for};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional};
@@ -214,12 +214,64 @@ async fn a_sidecar_does_not_return_to_a_retired_ca_with_its_old_token() -> Resul
     caller.resume()?;
     timeout(LIMIT, attempt_count.wait_for(|it| *it >= 3)).await?.map(drop)?;
     ensure!(std::fs::read(&identity)? == before, "{}", caller.log());
+    shop.wait_for_problem("mesh_other_ca").await?;
 
     let token =
         shop.cluster.client().create_mesh_token("web", &MeshTokenRequest::default()).await?;
-    std::fs::write(caller.host().dir()?.join("sidecar.token"), token.token.context("no token")?)?;
+    std::fs::write(
+        shop.web[0].host().dir()?.join("sidecar.token"),
+        token.token.context("no token")?,
+    )?;
     wait_for("it to use a new token", LIMIT, async || {
         std::fs::read(&identity).is_ok_and(|it| it != before)
     })
     .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn sidecars_keep_a_revocation_that_the_backup_lacks() -> Result<()> {
+    let mut shop = Shop::on_one_node().await?;
+    let backup = back_up(&shop, "lb.age").await?;
+    // It must not learn of its revocation, or it would exit.
+    let closed = shop.web[1].host().socket(shop.web[1].host().free_port()?);
+    shop.web[1].process()?.kill()?;
+    shop.web[1].set_server(closed);
+    shop.web[1].resume()?;
+    let (url, revoked_url) =
+        (shop.orders_url(&shop.web[0], "/"), shop.orders_url(&shop.web[1], "/"));
+    wait_for_status(&revoked_url, &[], "200").await?;
+    shop.cluster.client().revoke_workload("web", "web-2").await?;
+    for (sidecar, _) in &shop.orders {
+        let stored = sidecar.host().dir()?.join("sidecar/configuration.json");
+        let has_it = async || {
+            std::fs::read_to_string(&stored).is_ok_and(|it| it.contains(r#""revoked":[""#))
+        };
+        wait_for("the revocation to be stored", LIMIT, has_it).await?;
+    }
+    let _lab = replace_cluster(&mut shop).await?;
+    restore(&shop, &backup, &["--wait"]).await?;
+    for (sidecar, _) in &mut shop.orders {
+        reconnect(sidecar, &shop.cluster).await?;
+        wait_for_new_configuration(sidecar).await?;
+    }
+    wait_for_status(&url, &[], "200").await?;
+    let status = status_of(&revoked_url, &[]).await?;
+    ensure!(status.starts_with('5'), "a revoked workload got the status {status}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_backup_from_the_first_step_of_a_rotation_fits_the_rotated_sidecars() -> Result<()> {
+    let mut shop = Shop::on_one_node().await?;
+    shop.db.signal(rustix::process::Signal::STOP)?;
+    shop.cluster.client().rotate_mesh_ca(&MeshCaRequest::default()).await?;
+    let backup = back_up(&shop, "lb.age").await?;
+    shop.db.signal(rustix::process::Signal::CONT)?;
+    let finish = async || shop.cluster.ctl().run(["mesh", "ca", "finish", "--force"]).await.is_ok();
+    wait_for("the rotation", LIMIT, finish).await?;
+    let _lab = replace_cluster(&mut shop).await?;
+    restore(&shop, &backup, &["--wait"]).await?;
+    reconnect(&mut shop.web[0], &shop.cluster).await?;
+    wait_for_new_configuration(&shop.web[0]).await?;
+    wait_for_status(&shop.orders_url(&shop.web[0], "/"), &[], "200").await
 }

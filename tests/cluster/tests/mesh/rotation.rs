@@ -240,3 +240,22 @@ async fn a_rotation_waits_until_a_sidecar_has_stored_its_certificate() -> Result
     db.sidecar.upgrade(LIMIT).await?;
     Session::open(db.address).await?.query().await
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_former_entry_of_a_sidecar_that_enrolled_again_does_not_hold_up_a_rotation()
+-> Result<()> {
+    let mut db = Database::start().await?;
+    db.sidecar.process()?.kill()?;
+    db.sidecar.wait_for_state(&db.cluster, WorkloadState::Offline).await?;
+    std::fs::remove_dir_all(db.sidecar.host().dir()?.join("sidecar"))?;
+    db.sidecar.resume()?;
+    db.sidecar.wait_for_state(&db.cluster, WorkloadState::Healthy).await?;
+    db.cluster.client().rotate_mesh_ca(&MeshCaRequest::default()).await?;
+    let rotation = wait_for_step(&db.cluster, MeshCaStep::Switched).await?;
+    ensure!(rotation.stopped_workloads.is_empty(), "{rotation:?}");
+    let workloads = db.cluster.client().mesh_status().await?.workloads;
+    let former =
+        workloads.iter().find(|it| it.name.starts_with("db-1-")).context("no former entry")?;
+    ensure!(former.health_reason.is_none(), "{former:?}");
+    Ok(())
+}

@@ -17,8 +17,8 @@ pub(crate) mod reaper;
 pub(crate) mod registrar;
 pub(crate) mod rotation;
 mod session;
+mod sightings;
 mod standbys;
-mod unknown;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -69,7 +69,9 @@ struct Observed {
     traffic: TrafficWindow,
     /// When a sidecar last reported a connection from each workload that is registered as offline.
     offline_callers: BTreeMap<String, Instant>,
-    unknown: unknown::Unknown,
+    unknown: sightings::Unknown,
+    /// See `NodeReport::other_cas`.
+    other_cas: sightings::Sightings<IpAddr, (IpAddr, String), 15>,
 }
 
 struct Connected {
@@ -147,6 +149,7 @@ impl Mesh {
         NodeReport {
             offline_callers: observed.offline_callers.keys().cloned().collect(),
             unknown: observed.unknown.list(),
+            other_cas: observed.other_cas.list(),
             occupied: observed.sidecars.values().flat_map(Connected::occupied).collect(),
             listening: observed.listening.clone(),
             error: observed.error.clone(),

@@ -164,6 +164,8 @@ pub struct NodeReport {
     pub offline_callers: Vec<String>,
     /// The workloads that use a valid certificate, but are not in the registry.
     pub unknown: Vec<UnknownWorkload>,
+    /// The sources of the sidecars that ask for another CA, each with the start of its fingerprint. They are not authenticated.
+    pub other_cas: Vec<(IpAddr, String)>,
     /// The mTLS ports of the sidecars that have connected from the address that they advertise.
     pub occupied: Vec<SocketAddr>,
     /// The sidecars' traffic.

@@ -46,3 +46,9 @@ pub(crate) fn site(server_name: &str) -> Option<String> {
 pub fn of_ca(fingerprint: &str) -> String {
     format!("{fingerprint:.32}.ca")
 }
+
+/// The start of the fingerprint that [`of_ca`] has encoded.
+pub fn ca(server_name: &str) -> Option<&str> {
+    let digits = server_name.strip_suffix(".ca")?;
+    (digits.len() == 32 && digits.bytes().all(|it| it.is_ascii_hexdigit())).then_some(digits)
+}

@@ -335,6 +335,10 @@ impl Proxy {
             Some(status) if status.health == Health::Up => {
                 (Some(WorkloadState::Healthy), self.failures.borrow().of_application())
             }
+            // A count of failed checks would make a healthy replica look broken.
+            Some(status) if self.has_other_role(port) => {
+                (Some(WorkloadState::Unhealthy), status.diagnostic.map(|it| it.message))
+            }
             Some(status) if status.health == Health::Down => (
                 Some(WorkloadState::Unhealthy),
                 Some(status.reason.replace(&format!("monitor {APPLICATION}"), "TCP check")),

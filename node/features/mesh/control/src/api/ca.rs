@@ -274,8 +274,9 @@ pub(super) fn rotation(
         waiting_nodes,
         waiting_workloads,
         // A pod that starts again enrolls again automatically.
-        stopped_workloads: workloads(&|_, it| {
+        stopped_workloads: workloads(&|id, it| {
             it.state() == WorkloadState::Offline
+                && !state.mesh.is_replaced(id, it)
                 && !may_run(it)
                 && !matches!(it.credential, Credential::Pod(_))
                 && (is_behind(it) || !authorities.has_switched())

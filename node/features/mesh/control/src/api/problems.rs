@@ -19,6 +19,8 @@ use super::status;
 
 /// Maximum problems of each of the two sorts, and workloads that one names.
 const LISTED_MAX_COUNT: usize = 20;
+/// Maximum problems about CAs that the mesh does not have.
+const OTHER_CA_MAX_COUNT: usize = 2;
 /// How long a workload that has died is a problem, unless it is drained, in ms.
 const DEAD_LISTED_MS: u64 = 3_600_000;
 /// How long before the CA expires that is a problem.
@@ -54,6 +56,7 @@ pub(crate) async fn problems(app: &App, state: &State, nodes: &[NodeReport]) -> 
             rotating.into_iter().chain((left_days < CA_WARNING_DAYS).then_some(expiring))
         });
     let faults = not_listening
+        .chain(other_cas(&mesh.name, &reports))
         .chain(of_cas)
         .chain(on_standby(state, &status))
         .chain(second_primaries(state, &status))
@@ -62,6 +65,21 @@ pub(crate) async fn problems(app: &App, state: &State, nodes: &[NodeReport]) -> 
     let [causes, faults] = [outages(state, &status), faults]
         .map(|it: Vec<_>| it.into_iter().take(LISTED_MAX_COUNT).map(Diagnostic::from).collect());
     Problems { causes, faults, ..Problems::default() }
+}
+
+/// One problem for each CA that sidecars ask for in vain.
+fn other_cas(mesh: &str, reports: &status::Reports<'_>) -> Vec<MeshProblem> {
+    let mut sources = BTreeMap::<_, BTreeSet<_>>::new();
+    for (source, ca) in reports.iter().flat_map(|it| &it.1).flat_map(|it| &it.other_cas) {
+        sources.entry(ca).or_default().insert(source);
+    }
+    let problems = sources.into_iter().map(|(ca, sources)| MeshProblem::OtherCa {
+        mesh: mesh.to_owned(),
+        sources: sources.into_iter().take(LISTED_MAX_COUNT).map(ToString::to_string).collect(),
+        fingerprint: ca.clone(),
+    });
+    // Anyone who can reach the port can add one, which must not push other problems off the list.
+    problems.take(OTHER_CA_MAX_COUNT).collect()
 }
 
 /// The workloads that take calls. Without a quorum, the registry still lists those that have failed since.

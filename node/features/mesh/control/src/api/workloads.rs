@@ -56,7 +56,8 @@ pub(super) fn statuses(
             let own = sidecar.map(|(_, status, _)| *status);
             let fault = registration
                 .fault
-                .filter(|_| own.is_none() && workload.state() != WorkloadState::Revoked);
+                .filter(|_| own.is_none() && workload.state() != WorkloadState::Revoked)
+                .filter(|_| !state.mesh.is_replaced(id, workload));
             // The registry keeps a pool's last members, and cannot change without a quorum.
             let is_failing =
                 fault.is_some() || own.is_some_and(|it| it.state == Some(WorkloadState::Unhealthy));

@@ -8,10 +8,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ballast_mesh::Identity;
 use ballast_mesh::protocol::{
     Channel, ENROLLMENT_MAX_BYTES, FromNode, FromSidecar, Refusal, SILENCE_LIMIT,
 };
+use ballast_mesh::{Identity, server_name};
 use ballast_model::Config;
 use ballast_net::{Limits, Listener};
 use ballast_raft_store::Store;
@@ -20,7 +20,9 @@ use futures_util::future::{pending, select_all};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
-use tokio_rustls::TlsAcceptor;
+use tokio_rustls::LazyConfigAcceptor;
+use tokio_rustls::rustls::ServerConfig;
+use tokio_rustls::rustls::server::Acceptor;
 use tokio_rustls::server::TlsStream;
 use tokio_util::sync::CancellationToken;
 
@@ -41,7 +43,7 @@ pub(super) struct Server {
     pub(super) store: Store,
     pub(super) traffic: Arc<TrafficNode>,
     pub(super) feeds: Feeds,
-    acceptor: TlsAcceptor,
+    tls: Arc<ServerConfig>,
     anonymous: Limits,
 }
 
@@ -56,7 +58,7 @@ pub(crate) async fn serve(store: Store, traffic: Arc<TrafficNode>, stop: Cancell
         }
         let [oldest, newest] = &traffic.mesh.control_plane;
         let server = Server {
-            acceptor: TlsAcceptor::from(Arc::new(oldest.control_server_config(newest))),
+            tls: Arc::new(oldest.control_server_config(newest)),
             store: store.clone(),
             traffic: Arc::clone(&traffic),
             feeds: Feeds::default(),
@@ -150,7 +152,7 @@ async fn serve_connection(server: Arc<Server>, stream: TcpStream, peer: SocketAd
     };
     let served = async {
         stream.set_nodelay(true)?;
-        let stream = timeout(SILENCE_LIMIT, server.acceptor.accept(stream)).await??;
+        let stream = timeout(SILENCE_LIMIT, handshake(&server, stream, peer)).await??;
         if stream.get_ref().1.server_name().is_none() && has_switched(&server) {
             return refuse_old_sidecar(stream).await;
         }
@@ -163,6 +165,24 @@ async fn serve_connection(server: Arc<Server>, stream: TcpStream, peer: SocketAd
     if let Err(error) = served.await {
         tracing::debug!(%peer, %error, "a sidecar's connection ended");
     }
+}
+
+/// Notes a sidecar that asks for another CA than the mesh's. It ends the handshake, so this is all that the node learns of it.
+async fn handshake(
+    server: &Server,
+    stream: TcpStream,
+    peer: SocketAddr,
+) -> io::Result<TlsStream<TcpStream>> {
+    let start = LazyConfigAcceptor::new(Acceptor::default(), stream).await?;
+    let mesh = &server.traffic.mesh;
+    if let Some(wanted) = start.client_hello().server_name().and_then(server_name::ca) {
+        let mut own = mesh.control_plane.iter().filter_map(|it| it.ca_fingerprint());
+        if !own.any(|it| it.starts_with(wanted)) {
+            let source = peer.ip().to_canonical();
+            mesh.observed().other_cas.see(source, (source, wanted.to_owned()));
+        }
+    }
+    start.into_stream(Arc::clone(&server.tls)).await
 }
 
 fn has_switched(server: &Server) -> bool {

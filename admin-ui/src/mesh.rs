@@ -120,14 +120,16 @@ pub(crate) fn add_rule(service: &mut Value, rule: &MeshAllowRule) -> bool {
 }
 
 /// The command that starts a sidecar with the token in `SERVICE.token`.
-pub(crate) fn sidecar_command(servers: &[String], service: &str, port: Option<u16>) -> String {
-    let servers = match servers.join(",") {
+pub(crate) fn sidecar_command(status: &MeshStatus, service: &str, port: Option<u16>) -> String {
+    let servers = match status.servers.join(",") {
         it if it.is_empty() => "NODE:PORT".to_owned(),
         it if it.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".,:-".contains(&byte)) => it,
         // A shell would expand the brackets of an IPv6 address.
         it => format!("'{}'", it.replace('\'', r"'\''")),
     };
-    let app = port.map(|port| format!(" --app {port}")).unwrap_or_default();
+    let further = status.services.iter().filter(|it| it.port_of.as_deref() == Some(service));
+    let further: String = further.flat_map(|it| [" \\\n  --port ", &it.name, "=PORT"]).collect();
+    let app = port.map(|port| format!(" --app {port}{further}")).unwrap_or_default();
     format!(
         "ballastd sidecar --server {servers} \\\n  --token-file {service}.token --state-dir ~/sidecar-{service}{app}"
     )

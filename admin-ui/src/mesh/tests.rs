@@ -85,7 +85,15 @@ fn a_rule_is_appended_once() {
 }
 
 #[test]
-fn the_sidecar_command_quotes_ipv6_servers() {
-    let command = sidecar_command(&["[::1]:15010".to_owned(), "b:1".to_owned()], "web", Some(80));
+fn the_sidecar_command_quotes_ipv6_servers_and_names_further_ports() {
+    let port = MeshServiceStatus {
+        name: "db-read".to_owned(),
+        port_of: Some("db".to_owned()),
+        ..MeshServiceStatus::default()
+    };
+    let servers = vec!["[::1]:15010".to_owned(), "b:1".to_owned()];
+    let status = MeshStatus { servers, services: vec![port], ..MeshStatus::default() };
+    let command = sidecar_command(&status, "web", Some(80));
     assert!(command.contains("--server '[::1]:15010,b:1' ") && command.ends_with(" --app 80"));
+    assert!(sidecar_command(&status, "db", Some(80)).ends_with("--port db-read=PORT"));
 }

@@ -6,6 +6,7 @@ mod protect;
 mod rollout;
 mod rules;
 
+use ballast_model::spec::discovery_source::CONTROLLER;
 use ballast_model::spec::site;
 use ballast_model::{Kind, Role};
 use leptos::prelude::*;
@@ -159,7 +160,9 @@ fn domains(page: Page, listed: Memo<Option<Listed>>, hosts: RwSignal<Hosts>) -> 
     };
     let change = move || {
         let href = page.settings_url("domains");
-        page.may_change.get().then(|| view! { <a href=href>{tr!("Change domains")}</a> })
+        let is_from_labels = page.document.read()["labels"]["ballast.lb/controller"] == CONTROLLER;
+        (page.may_change.get() && !is_from_labels)
+            .then(|| view! { <a href=href>{tr!("Change domains")}</a> })
     };
     view! {
         <section class="card" aria-labelledby="site-domains">

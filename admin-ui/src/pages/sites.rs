@@ -173,9 +173,10 @@ fn row(name: &str, site: &Listed, observed: &Observed<'_>, hosts: &Hosts, now_ms
         expires.map_or_else(|| Cell::Number(f64::MAX, "–".to_owned()), |at| expiry(at, now_ms)),
         link(Kind::VirtualServer, &site.servers),
     ];
+    let rollout = site.canary.as_ref().map(|pool| say!("Rolling out to pool {pool}", pool));
     let note = match &site.policy {
         Some(_) => tr!("Host rule"),
-        None if site.is_resource => "",
+        None if site.is_resource => rollout.as_deref().unwrap_or_default(),
         None => tr!("Default site"),
     };
     let home = site.home();

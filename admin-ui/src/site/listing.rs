@@ -3,8 +3,10 @@
 
 use std::collections::BTreeMap;
 
+use ballast_model::spec::site::rollout::Rollout;
 use ballast_model::spec::site::{certificate_name, covers};
 use ballast_model::{Kind, Protocol, Resource, ResourceRef};
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::hosts::{self, Hosts, is_subdomain};
@@ -39,6 +41,8 @@ pub(crate) struct Listed {
     pub(crate) servers: Vec<String>,
     pub(crate) domains: Vec<String>,
     pub(crate) pools: Vec<String>,
+    /// The canary of its rollout, while that is in progress.
+    pub(crate) canary: Option<String>,
     /// The certificates that its clients get.
     pub(crate) certificates: Vec<String>,
     /// The domains that no certificate of an HTTPS virtual server covers. For a resource, the status reports them.
@@ -57,6 +61,7 @@ impl Listed {
         let routes =
             spec["routes"].as_array().into_iter().flatten().filter(|it| it["enabled"] != false);
         add(&mut pools, routes.flat_map(|route| references(route, Kind::Pool)));
+        let rollout = Rollout::deserialize(&spec["rollout"]).ok();
         Self {
             name: name.to_owned(),
             is_resource: true,
@@ -64,6 +69,7 @@ impl Listed {
             servers: list("virtual_servers").collect(),
             domains: list("domains").collect(),
             pools,
+            canary: rollout.filter(|it| it.state.is_active()).map(|it| it.settings.pool),
             certificates: list("certificates").chain(ordered).collect(),
             ..Self::default()
         }

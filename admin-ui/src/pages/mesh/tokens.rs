@@ -138,7 +138,7 @@ fn form(
         error.set(None);
         busy.set(true);
         let service = service.get_value();
-        let command = mesh::sidecar_command(&page.status.read_untracked().servers, &service, port);
+        let command = mesh::sidecar_command(&page.status.read_untracked(), &service, port);
         let request = MeshTokenRequest {
             valid_s: valid_s.get_untracked(),
             single_use: single_use.get_untracked(),

@@ -198,5 +198,14 @@ fn table(rollout: &Rollout, comparison: PoolComparison) -> AnyView {
         ("3xx", "number"),
         (tr!("Average response time"), "number"),
     ];
-    view! { <Table caption=tr!("Comparison of the two pools") heads>{rows}</Table> }.into_any()
+    let left_s = u64::from(rollout.settings.step_s).saturating_sub(comparison.duration_s);
+    let waiting = (rollout.state == RolloutState::Running).then(|| match left_s {
+        0 => say!("This step continues until there are enough responses to compare the pools."),
+        _ => say!("This step lasts at least another {span}.", span = format::span(left_s * 1_000)),
+    });
+    view! {
+        <Table caption=tr!("Comparison of the two pools") heads>{rows}</Table>
+        {waiting.map(|text| view! { <p class="quiet">{text}</p> })}
+    }
+    .into_any()
 }

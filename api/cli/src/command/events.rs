@@ -122,6 +122,12 @@ pub(super) fn member_word(member: &ballast_model::status::MemberStatus) -> (&'st
     if member.is_standby() { STANDBY } else { health_word(member.health) }
 }
 
+/// Why a member is in its state.
+pub(super) fn member_reason(member: &ballast_model::status::MemberStatus) -> String {
+    let note = member.agent.as_ref().map(|it| format!("{it}; ")).unwrap_or_default();
+    format!("{note}{}", member.reason)
+}
+
 /// What the monitors found, in a word.
 pub(super) fn health_word(health: Health) -> (&'static str, Tone) {
     match health {

@@ -156,7 +156,7 @@ impl Status {
         } else {
             let table =
                 comparison(&rollout).map(|it| format!("\n\n{}", it.render(output.colours())));
-            output.print(&format!("{}{}", summary(&rollout), table.unwrap_or_default()))?;
+            output.print(&format!("{}{}", progress(&rollout), table.unwrap_or_default()))?;
         }
         if rollout.state.is_active() {
             let problems = client.status().await.map(|it| it.diagnostics).unwrap_or_default();
@@ -189,7 +189,7 @@ async fn watch(
             let canary = rollout.comparison.unwrap_or_default().canary;
             note(&format!(
                 "{}; {} requests, {} errors",
-                summary(&rollout),
+                progress(&rollout),
                 canary.request_count,
                 canary.error_count
             ));
@@ -203,6 +203,17 @@ async fn watch(
         rollout = next;
     }
     Ok(rollout)
+}
+
+/// The summary, with what a running step waits for. Only a `rollout` that was read has that step's measurements.
+fn progress(rollout: &rollout::Rollout) -> String {
+    let elapsed_s = rollout.comparison.unwrap_or_default().duration_s;
+    let until = match u64::from(rollout.settings.step_s).saturating_sub(elapsed_s) {
+        _ if rollout.state != RolloutState::Running => String::new(),
+        0 => " until there are enough responses to compare the pools".to_owned(),
+        left_s => format!(" for at least another {left_s} s"),
+    };
+    summary(rollout) + &until
 }
 
 fn summary(rollout: &rollout::Rollout) -> String {

@@ -10,7 +10,7 @@ use ballast_model::words::counted;
 use clap::{Args, ValueEnum};
 
 use super::Context;
-use super::events::member_word;
+use super::events::{member_reason, member_word};
 use crate::failure::Failure;
 use crate::output::{Field, Table, Tone};
 use crate::text::{safe, utc};
@@ -201,6 +201,6 @@ fn member_row(report: &NodeReport, member: &MemberStatus) -> Vec<Field> {
         Field::toned(health, tone),
         utc(member.since_ms).into(),
         report.name.as_str().into(),
-        member.reason.as_str().into(),
+        member_reason(member).into(),
     ]
 }

@@ -7,7 +7,7 @@ use ballast_model::{DnsMember, PoolSpec};
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::command::events::member_word;
+use crate::command::events::{member_reason, member_word};
 use crate::command::member::state;
 use crate::output::{Field, Table, Tone};
 use crate::text::utc;
@@ -71,7 +71,7 @@ fn members(spec: &PoolSpec, observed: &Observed) -> Table {
                     node.node.as_str().into(),
                     Field::toned(health, tone),
                     seen.in_flight.into(),
-                    reason(seen),
+                    member_reason(seen).into(),
                 ]);
                 table.row(row);
             }
@@ -195,11 +195,6 @@ fn undeclared(node: &str, seen: &MemberStatus) -> Vec<Field> {
         node.into(),
         Field::toned(health, tone),
         seen.in_flight.into(),
-        reason(seen),
+        member_reason(seen).into(),
     ]
-}
-
-fn reason(seen: &MemberStatus) -> Field {
-    let advice = seen.agent.as_ref().map(|it| format!("{it}; ")).unwrap_or_default();
-    format!("{advice}{}", seen.reason).into()
 }

@@ -70,8 +70,13 @@ fn monitor(name: &str, expect: &str, role_check: bool) -> Value {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_replica_serves_its_further_port_and_is_no_problem() -> Result<()> {
     let mut feed = Feed::start().await?;
+    // A new process must not report before this check has ended.
+    let mut slow = monitor("works", "HTTP/1", false);
+    slow["spec"]["tcp"]["steps"][0]["send"] =
+        "GET /?delay_ms=500 HTTP/1.0\r\nHost: x\r\n\r\n".into();
+    (slow["spec"]["interval_ms"], slow["spec"]["timeout_ms"]) = (5_000.into(), 4_000.into());
     let file = json!({
-        "monitors": [monitor("role", "orders-1", true), monitor("works", "HTTP/1", false)],
+        "monitors": [monitor("role", "orders-1", true), slow],
         "pools": [{ "name": "orders", "spec": { "monitors": ["role", "works"] } }],
     });
     feed.shop.cluster.apply(&file).await?;

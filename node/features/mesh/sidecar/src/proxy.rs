@@ -299,9 +299,14 @@ impl Proxy {
         unopened.or_else(|| self.first_error())
     }
 
+    /// Each member's own status. A pool's statuses show a replica as failed unless the pool has a primary too, and an
+    /// application is alone in its pool.
     pub(super) fn members(&self) -> Vec<MemberStatus> {
-        let pools = Arc::clone(&self.plane.pools().borrow());
-        pools.values().flat_map(|pool| pool.statuses(ballast_clock::now_ms())).collect()
+        let (pools, now_ms) = (Arc::clone(&self.plane.pools().borrow()), ballast_clock::now_ms());
+        let members = pools
+            .values()
+            .flat_map(|pool| pool.members().iter().map(move |it| it.status(pool.name(), now_ms)));
+        members.collect()
     }
 
     fn gate(&self, port: Inbound<'_>) -> &Gate {

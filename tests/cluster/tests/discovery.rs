@@ -183,6 +183,28 @@ async fn a_renamed_pool_and_a_rollback_keep_the_members_while_consul_hangs() -> 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Consul; run `cargo xtask discovery`"]
+async fn the_rollback_of_new_tags_returns_to_the_old_instances_while_consul_is_down() -> Result<()>
+{
+    let lab = Lab::loopback()?;
+    let (mut pair, mut consul, origins) = with_consul(&lab).await?;
+    let mut files = Vec::new();
+    for (origin, tag) in origins[2..].iter().zip(["old", "new"]) {
+        let (id, at, mut file) = (origin.name(), origin.http(), pair.file.clone());
+        let body = json!({ "ID": id, "Name": "shop", "Address": at.ip(), "Port": at.port(), "Tags": [tag] });
+        consul.put("agent/service/register", &body).await?;
+        file["pools"][0]["spec"]["services"][0]["tags"] = json!([tag]);
+        pair.cluster.apply(&file).await?;
+        pair.expect_members(&[id]).await?;
+        files.push(file);
+    }
+    pair.cluster.nodes[0].upgrade(LIMIT).await?;
+    consul.process.kill()?;
+    pair.cluster.apply(&files[0]).await?;
+    pair.expect_members(&["c"]).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs Consul and root; run `cargo xtask discovery`"]
 async fn a_node_that_cannot_reach_consul_takes_its_members_from_the_other_node() -> Result<()> {
     let lab = Lab::namespaces()?;

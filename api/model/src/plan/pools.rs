@@ -27,7 +27,7 @@ pub(super) fn of_rename(
     }
     drafts.iter().find_map(|draft| {
         let AnyDraft::Pool(draft) = draft else { return None };
-        let new = Some(&draft.spec).filter(|_| config.pools.get(&draft.name).is_none())?;
+        let new = config.pools.get(&draft.name).is_none().then_some(&draft.spec)?;
         let is_enabled = |member: &MemberSpec| {
             let mut same = new.members.iter().filter(|it| it.endpoint() == member.endpoint());
             same.any(|it| it.admin_state == AdminState::Enabled)

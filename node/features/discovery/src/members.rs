@@ -11,8 +11,10 @@ use ballast_balance::DiscoveredMember;
 use ballast_model::discovery::ServiceStatus;
 use ballast_model::limits::MEMBER_WEIGHT_MAX;
 use ballast_model::{Message, PoolService, message};
+use serde::{Deserialize, Serialize};
 
 use crate::listing::{Condition, Instance, Listing};
+use crate::stored;
 
 /// How much longer a member that has left stays if an operator has taken it out of service. A drain waits for its requests.
 const HELD_TIME: Duration = Duration::from_secs(3_600);
@@ -44,6 +46,14 @@ pub(crate) struct Members {
     aliases: Aliases,
     is_empty: bool,
     ignored: Vec<Message>,
+}
+
+/// What another entry for the same service can start with.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(crate) struct LastKnown {
+    pub(crate) instances: Vec<stored::Instance>,
+    /// False if they were only kept.
+    pub(crate) is_healthy: bool,
 }
 
 impl Members {
@@ -210,8 +220,11 @@ impl Members {
         !self.is_empty && self.present.iter().any(|it| !self.held.contains(&it.instance))
     }
 
-    pub(crate) fn present(&self) -> Vec<DiscoveredMember> {
-        self.present.clone()
+    pub(crate) fn last_known(&self) -> LastKnown {
+        LastKnown {
+            instances: self.present.iter().map(stored::instance).collect(),
+            is_healthy: self.has_healthy(),
+        }
     }
 
     pub(crate) fn all(&self) -> Vec<DiscoveredMember> {

@@ -3,35 +3,38 @@
 //! Invariant: nothing watches these members, so they are used only if Consul cannot name the present ones.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::sync::Arc;
 
-use crate::members::Members;
+use serde::{Deserialize, Serialize};
 
-/// How long they are kept, unless a rollback may still need them.
-const KEPT_TIME: Duration = Duration::from_secs(600);
+use crate::members::LastKnown;
+
+/// How long they are kept, unless a rollback may still need them, in ms.
+const KEPT_MS: u64 = 600_000;
 const MAX_COUNT: usize = 1_024;
 
-/// By [`ballast_model::PoolService::key`]: the source, the members, and when they were removed.
-#[derive(Default)]
-pub(crate) struct Removed(BTreeMap<String, (String, Members, Instant)>);
+/// By [`ballast_model::PoolService::key`]: the source, the members, and when they were removed, in ms since the Unix epoch.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Removed(BTreeMap<String, (String, Arc<LastKnown>, u64)>);
 
 impl Removed {
-    pub(crate) fn add(&mut self, key: String, source: String, members: Members, now: Instant) {
+    pub(crate) fn add(&mut self, key: String, source: String, members: LastKnown, now_ms: u64) {
         if self.0.len() < MAX_COUNT {
-            self.0.insert(key, (source, members, now));
+            self.0.insert(key, (source, Arc::new(members), now_ms));
         }
     }
 
-    /// The members for a service that is in use again. `has_failed` says whether its source cannot be read. Members that were
-    /// kept because Consul listed none are returned in any case.
-    pub(crate) fn get(&self, key: &str, has_failed: bool) -> Option<Members> {
-        let members = &self.0.get(key)?.1;
-        (has_failed || !members.has_healthy()).then(|| Members::remembered(members.present()))
+    pub(crate) fn get(&self, key: &str) -> Option<&LastKnown> {
+        self.0.get(key).map(|it| &*it.1)
     }
 
-    /// Forgets old members, except those of the sources for which `is_needed` is true.
-    pub(crate) fn expire(&mut self, now: Instant, is_needed: impl Fn(&String) -> bool) {
-        self.0.retain(|_, (source, _, at)| now - *at < KEPT_TIME || is_needed(source));
+    /// Forgets old members, except those of the sources for which `is_needed` is true. Returns whether there were any.
+    pub(crate) fn expire(&mut self, now_ms: u64, is_needed: impl Fn(&String) -> bool) -> bool {
+        let count = self.0.len();
+        self.0.retain(|_, (source, _, at_ms)| {
+            now_ms.saturating_sub(*at_ms) < KEPT_MS || is_needed(source)
+        });
+        self.0.len() < count
     }
 }
 
@@ -41,13 +44,13 @@ mod tests {
 
     #[test]
     fn members_outlast_their_time_only_while_a_rollback_may_need_them() {
-        let (mut removed, now) = (Removed::default(), Instant::now());
-        removed.add("consul/shop".to_owned(), "consul".to_owned(), Members::default(), now);
-        for (at, is_needed, is_kept) in
-            [(now, false, true), (now + KEPT_TIME, true, true), (now + KEPT_TIME, false, false)]
+        let mut removed = Removed::default();
+        removed.add("consul/shop".to_owned(), "consul".to_owned(), LastKnown::default(), 0);
+        for (now_ms, is_needed, is_kept) in
+            [(0, false, true), (KEPT_MS, true, true), (KEPT_MS, false, false)]
         {
-            removed.expire(at, |_| is_needed);
-            assert_eq!(removed.get("consul/shop", true).is_some(), is_kept);
+            assert_eq!(removed.expire(now_ms, |_| is_needed), !is_kept);
+            assert_eq!(removed.get("consul/shop").is_some(), is_kept);
         }
     }
 }

@@ -11,10 +11,12 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 
+use crate::removed::Removed;
+
 const NAME: &str = "discovered-members.json";
 
 /// The name, address and weight of an instance.
-type Instance = (String, SocketAddr, u16);
+pub(crate) type Instance = (String, SocketAddr, u16);
 
 /// Services by their pool and key.
 pub(crate) type Services = BTreeSet<(String, String)>;
@@ -26,39 +28,43 @@ struct Document {
     pools: BTreeMap<String, BTreeMap<String, Vec<Instance>>>,
     /// The services of sources that have local addresses.
     local: Services,
+    removed: Removed,
+}
+
+pub(crate) fn instance(member: &DiscoveredMember) -> Instance {
+    (member.instance.clone(), member.address, member.weight)
+}
+
+pub(crate) fn member((instance, address, weight): Instance) -> DiscoveredMember {
+    DiscoveredMember { instance, address, weight, is_leaving: false }
 }
 
 /// A file that cannot be read counts as empty. `is_successor` says whether the process that wrote it is still running.
-pub(crate) fn load(state_dir: &Path, is_successor: bool) -> DiscoveredMap {
+pub(crate) fn load(state_dir: &Path, is_successor: bool) -> (DiscoveredMap, Removed) {
     let bytes = std::fs::read(state_dir.join(NAME)).unwrap_or_default();
     let mut document: Document = serde_json::from_slice(&bytes).unwrap_or_default();
     // While no process was watching, another container may have taken a member's address.
     for (pool, key) in document.local.iter().filter(|_| !is_successor) {
         document.pools.get_mut(pool).and_then(|it| it.remove(key));
     }
-    let member = |(instance, address, weight)| DiscoveredMember {
-        instance,
-        address,
-        weight,
-        is_leaving: false,
-    };
     let pools = document.pools.into_iter().map(|(pool, services)| {
         let services =
             services.into_iter().map(|(key, all)| (key, all.into_iter().map(member).collect()));
         (pool, Arc::new(services.collect()))
     });
-    Arc::new(pools.collect())
+    (Arc::new(pools.collect()), document.removed)
 }
 
-/// Writes the members whenever they change. `local` returns the services of sources that have local addresses.
+/// Writes the members whenever they change. `rest` returns the services of sources that have local addresses, and the removed ones.
 pub(crate) async fn keep(
     state_dir: PathBuf,
     mut members: watch::Receiver<DiscoveredMap>,
-    local: impl Fn() -> Services,
+    rest: impl Fn() -> (Services, Removed),
 ) {
     while members.changed().await.is_ok() {
         let (pools, state_dir) = (Arc::clone(&members.borrow_and_update()), state_dir.clone());
-        let document = Document { local: local(), ..Document::default() };
+        let (local, removed) = rest();
+        let document = Document { local, removed, ..Document::default() };
         let written = spawn_blocking(move || write(&state_dir, document, &pools)).await;
         if let Err(error) = written.unwrap_or_else(|error| Err(io::Error::other(error))) {
             tracing::warn!(%error, "cannot store the discovered members");
@@ -69,8 +75,7 @@ pub(crate) async fn keep(
 fn write(state_dir: &Path, mut document: Document, pools: &DiscoveredMap) -> io::Result<()> {
     for (pool, services) in pools.iter() {
         for (key, members) in services.iter() {
-            let present = members.iter().filter(|it| !it.is_leaving);
-            let present = present.map(|it| (it.instance.clone(), it.address, it.weight));
+            let present = members.iter().filter(|it| !it.is_leaving).map(instance);
             document.pools.entry(pool.clone()).or_default().insert(key.clone(), present.collect());
         }
     }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use ballast_balance::{DiscoveredMap, PoolDiscovered};
+use ballast_clock::now_ms;
 use ballast_model::discovery::{AVAILABLE_MAX_COUNT, DiscoveryStatus};
 use ballast_model::{Config, Message, PoolService, Protocol, Snapshot};
 use ballast_raft_store::ClusterKey;
@@ -37,6 +38,7 @@ struct Report {
     feeds: Vec<FeedState>,
     /// The services of sources that have local addresses.
     local: stored::Services,
+    removed: Removed,
     has_queried_all: bool,
 }
 
@@ -46,6 +48,8 @@ struct Entry {
     feed: FeedKey,
     /// None until there is a result, unless the previous process had members.
     members: Option<Members>,
+    /// Whether the members are still those from before an edit of the tags, port or source.
+    is_borrowed: bool,
     /// The instances that an operator has taken out of service.
     held: BTreeSet<String>,
     /// The other pool of an active rollout, which takes the clients if this one has no member.
@@ -71,10 +75,11 @@ impl Watcher {
     /// Starts with the members that are stored in `state_dir`. No source is queried before [`Watcher::apply`].
     /// `is_successor` says whether this process takes over from a running one, as in a reload.
     pub fn start(keys: ClusterKey, state_dir: &Path, is_successor: bool) -> Self {
+        let (pools, removed) = stored::load(state_dir, is_successor);
         let (snapshot, snapshots) = watch::channel(Arc::default());
-        let (sender, members) = watch::channel(stored::load(state_dir, is_successor));
+        let (sender, members) = watch::channel(pools);
         let (reporter, report) = watch::channel(Report::default());
-        let (feeds, entries, wake, removed, may_roll_back) = Default::default();
+        let (feeds, entries, wake, may_roll_back) = Default::default();
         let task = Task {
             keys,
             wake,
@@ -87,7 +92,8 @@ impl Watcher {
         };
         let reported = report.clone();
         let keep = stored::keep(state_dir.to_owned(), members.clone(), move || {
-            reported.borrow().local.clone()
+            let report = reported.borrow();
+            (report.local.clone(), report.removed.clone())
         });
         let (relayed, inbox) = mpsc::channel(1);
         let task = tokio::spawn(async { tokio::join!(task.run(snapshots, inbox), keep) });
@@ -217,7 +223,10 @@ impl Task {
                             .1,
                     )
                 };
-                let members = entries.get(&key).or_else(edited).map_or_else(stored, |before| {
+                let before = entries.get(&key).or_else(edited);
+                let is_borrowed =
+                    before.is_some_and(|it| it.is_borrowed || it.service.key() != key.1);
+                let members = before.map_or_else(stored, |before| {
                     let mut members = before.members.clone()?;
                     members.is_edited |= before.service.tags != service.tags;
                     Some(members)
@@ -237,6 +246,7 @@ impl Task {
                         service: service.clone(),
                         feed,
                         members,
+                        is_borrowed,
                         held,
                         substitute: substitute.cloned(),
                         is_udp,
@@ -246,12 +256,12 @@ impl Task {
             }
         }
         // One list of containers serves all services, so the feed's last listing has theirs.
-        let gone = entries
-            .into_iter()
-            .filter(|it| it.1.feed.1.is_some() && !self.entries.contains_key(&it.0));
+        let gone = entries.into_iter().filter(|it| {
+            it.1.feed.1.is_some() && !it.1.is_borrowed && !self.entries.contains_key(&it.0)
+        });
         for ((_, key), Entry { feed, members, .. }) in gone {
             if let Some(members) = members {
-                self.removed.add(key, feed.0, members, Instant::now());
+                self.removed.add(key, feed.0, members.last_known(), now_ms());
             }
         }
         self.feeds.retain(|key, feed| wanted.get(key).is_some_and(|it| it.is_same(&feed.source)));
@@ -295,6 +305,7 @@ impl Task {
                 && (std::mem::take(&mut entry.is_new) || *is_changed)
             {
                 members.update(&entry.service, listing, now);
+                entry.is_borrowed &= !members.has_healthy();
             }
             members.remove_stopped(&stopped[&entry.feed], listing);
             let Some(listing) = listing else { continue };
@@ -313,25 +324,45 @@ impl Task {
         self.entries.values_mut().filter_map(|it| it.members.as_mut()?.expire(now)).min()
     }
 
-    /// Gives the entries that are new while their source fails what was last known of their service.
+    /// Gives the entries that are new or edited while their source fails what was last known of their service.
     fn recall(&mut self, results: &BTreeMap<FeedKey, (Latest, bool)>, now: Instant) {
         let result = |key: &FeedKey| results.get(key).and_then(|it| it.0.as_ref());
         let is_down = |source: &String| result(&(source.clone(), None)).is_some_and(Result::is_err);
-        for ((_, key), entry) in self.entries.iter_mut().filter(|it| it.1.members.is_none()) {
+        let (lacking, others): (Vec<_>, Vec<_>) =
+            self.entries.iter_mut().partition(|it| it.1.members.is_none() || it.1.is_borrowed);
+        for ((_, key), entry) in lacking {
             // A new feed takes seconds to notice a source that hangs.
             let Some(has_failed) =
                 result(&entry.feed).map(Result::is_err).or(is_down(&entry.feed.0).then_some(true))
             else {
                 continue;
             };
-            entry.members = self.removed.get(key, has_failed);
-            if let Some(listing) = self.feeds.get(&entry.feed).and_then(Feed::last_listing) {
+            let mut same = others.iter().filter(|it| it.0.1 == *key);
+            let last = same.find_map(|it| it.1.members.as_ref()).map(Members::last_known);
+            let last = last.or_else(|| self.removed.get(key).cloned());
+            // Members that were kept because Consul listed none are needed again while it responds, too.
+            let last = last.filter(|it| match it.is_healthy {
+                true => has_failed,
+                false => entry.members.is_none(),
+            });
+            if let Some(last) = last {
+                let present = last.instances.into_iter().map(stored::member);
+                let present = present.take(entry.service.instance_max_count as usize).collect();
+                (entry.members, entry.is_borrowed) = (Some(Members::remembered(present)), false);
+            } else if let Some(listing) = self.feeds.get(&entry.feed).and_then(Feed::last_listing) {
                 let members = entry.members.get_or_insert_default();
                 members.is_udp = entry.is_udp;
                 members.update(&entry.service, &listing, now);
+                entry.is_borrowed &= !members.has_healthy();
             }
         }
-        self.removed.expire(now, |source| self.may_roll_back || is_down(source));
+        let is_unread = |source: &String| {
+            results.get(&(source.clone(), None)).is_some_and(|it| !matches!(it.0, Some(Ok(_))))
+        };
+        if self.removed.expire(now_ms(), |source| self.may_roll_back || is_unread(source)) {
+            // The stored copy must lose them too.
+            self.members.send_modify(|_| ());
+        }
     }
 
     /// A pool whose members are unchanged keeps its `Arc`, so that it is not compiled again.
@@ -396,8 +427,13 @@ impl Task {
         let local =
             self.entries.iter().filter(|it| is_local(it.1)).map(|it| it.0.clone()).collect();
         self.report.send_modify(|it| {
-            *it =
-                Report { sources, feeds, local, has_queried_all: it.has_queried_all || !is_waiting }
+            *it = Report {
+                sources,
+                feeds,
+                local,
+                removed: self.removed.clone(),
+                has_queried_all: it.has_queried_all || !is_waiting,
+            }
         });
     }
 }

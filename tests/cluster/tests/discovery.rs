@@ -201,7 +201,17 @@ async fn the_rollback_of_new_tags_returns_to_the_old_instances_while_consul_is_d
     pair.cluster.nodes[0].upgrade(LIMIT).await?;
     consul.process.kill()?;
     pair.cluster.apply(&files[0]).await?;
-    pair.expect_members(&["c"]).await
+    pair.expect_members(&["c"]).await?;
+
+    // An empty catalog is no better.
+    consul.resume().await?;
+    pair.expect_problem("discovery_failing", None).await?;
+    for id in ["a", "b", "c", "d"] {
+        deregister(&consul, id).await?;
+    }
+    pair.expect_problem("discovery_empty", Some("shop")).await?;
+    pair.cluster.apply(&files[1]).await?;
+    pair.expect_members(&["d"]).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -327,16 +327,22 @@ impl Task {
     /// Gives the entries that are new or edited while their source fails what was last known of their service.
     fn recall(&mut self, results: &BTreeMap<FeedKey, (Latest, bool)>, now: Instant) {
         let result = |key: &FeedKey| results.get(key).and_then(|it| it.0.as_ref());
-        let is_down = |source: &String| result(&(source.clone(), None)).is_some_and(Result::is_err);
+        // A Consul that has lost its data, or that rejects the token, lists at most its own service.
+        let is_down = |source: &String| {
+            let catalog = result(&(source.clone(), None));
+            catalog.is_some_and(|it| {
+                !it.as_ref().is_ok_and(|it| it.available.iter().any(|it| it != "consul"))
+            })
+        };
         let (lacking, others): (Vec<_>, Vec<_>) =
             self.entries.iter_mut().partition(|it| it.1.members.is_none() || it.1.is_borrowed);
         for ((_, key), entry) in lacking {
             // A new feed takes seconds to notice a source that hangs.
-            let Some(has_failed) =
-                result(&entry.feed).map(Result::is_err).or(is_down(&entry.feed.0).then_some(true))
-            else {
+            let own = result(&entry.feed);
+            let has_failed = is_down(&entry.feed.0) || own.is_some_and(Result::is_err);
+            if own.is_none() && !has_failed {
                 continue;
-            };
+            }
             let mut same = others.iter().filter(|it| it.0.1 == *key);
             let last = same.find_map(|it| it.1.members.as_ref()).map(Members::last_known);
             let last = last.or_else(|| self.removed.get(key).cloned());

@@ -184,7 +184,7 @@ fn urgency(condition: Condition) -> u8 {
         Condition::Checking => 2,
         Condition::Draining => 3,
         Condition::Drained | Condition::Disabled => 4,
-        Condition::Offline | Condition::Unused => 5,
+        Condition::Offline => 5,
         Condition::Standby => 6,
         Condition::Unmonitored => 7,
         Condition::Up => 8,

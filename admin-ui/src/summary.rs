@@ -289,8 +289,6 @@ pub(crate) enum Condition {
     Disabled,
     /// The operator took it out of all load.
     Offline,
-    /// A mesh workload that gets no calls, for example because it is a replica. Nobody has forced it offline.
-    Unused,
 }
 
 impl Condition {
@@ -341,7 +339,6 @@ fn resolved(spec: &PoolView, name: &str, seen: Vec<Seen>) -> Option<MemberRow> {
         condition: match condition(&spec, &seen) {
             // Its sidecar checks it.
             Condition::Unmonitored if is_workload => Condition::Up,
-            Condition::Offline if is_workload => Condition::Unused,
             Condition::Disabled if is_workload => Condition::Drained,
             other => other,
         },

@@ -59,7 +59,6 @@ impl Condition {
             Self::Drained => (Symbol::Disabled, Tone::Neutral, tr!("Drained")),
             Self::Disabled => (Symbol::Disabled, Tone::Neutral, tr!("Disabled")),
             Self::Offline => (Symbol::Offline, Tone::Neutral, tr!("Forced offline")),
-            Self::Unused => (Symbol::Offline, Tone::Neutral, tr!("Not serving")),
         }
     }
 }

@@ -224,12 +224,12 @@ fn one_dead_member_of_thousands_still_shows() {
 
 #[test]
 fn workloads_are_the_members_of_a_pool_that_declares_none() {
-    let mut replica = member("web-2", Health::Unmonitored);
-    replica.admin_state = AdminState::ForcedOffline;
-    let status = status(&[("a", vec![member("web-1", Health::Unmonitored), replica])]);
+    let mut drained = member("web-2", Health::Unmonitored);
+    drained.admin_state = AdminState::Disabled;
+    let status = status(&[("a", vec![member("web-1", Health::Unmonitored), drained])]);
     let rows = Reports::new(Some(&status)).members("web", &pool(&[]));
     let rows: Vec<_> = rows.iter().map(|it| (&*it.name, it.condition, it.is_workload)).collect();
-    assert_eq!(rows, [("web-1", Condition::Up, true), ("web-2", Condition::Unused, true)]);
+    assert_eq!(rows, [("web-1", Condition::Up, true), ("web-2", Condition::Drained, true)]);
 }
 
 #[test]

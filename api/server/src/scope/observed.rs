@@ -15,8 +15,7 @@ use super::teams;
 use super::warnings::{limit_cut_off, limit_outage, limit_site_outage};
 
 /// Parameters of problems that hold the names of resources.
-const NAMING: [(&str, Kind); 18] = [
-    ("caller", Kind::MeshService),
+const NAMING: [(&str, Kind); 17] = [
     ("certificate", Kind::Certificate),
     ("discovery_source", Kind::DiscoverySource),
     ("group", Kind::TrafficGroup),
@@ -37,7 +36,7 @@ const NAMING: [(&str, Kind); 18] = [
 ];
 
 /// The other parameters that may hold text. A problem that has text in a parameter of neither list loses its details.
-const PLAIN: &str = "active actor address admin_state advertising agent answer awaited by cause causes clients date \
+const PLAIN: &str = "active actor address admin_state advertising agent answer awaited by caller cause causes clients date \
     device disk_full error error_key excluded_nodes expected fast_node from gateway heard hook host hosts kind left \
     loss member members missing mode monitor monitors name node nodes notifier operation other output overwritten owner owners \
     path pattern plane program protocol reason received receiver response role root row serving_status slow_node \

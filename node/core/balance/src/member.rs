@@ -64,6 +64,8 @@ pub struct Member {
     pub(crate) opt_out: Box<[PoolSetting]>,
     /// Set for a drained mesh workload: its persistent sessions move to other members, but its connections stay open.
     pub(crate) refuses_sessions: bool,
+    /// Set for a mesh workload that is a member only so that the connections to it are closed. It is in no status.
+    pub(crate) is_cut_off: bool,
     /// Seeds its scores in rendezvous hashing; the same on every node.
     pub(crate) hash_seed: u64,
     /// Live state, shared by all workers and across recompilations.

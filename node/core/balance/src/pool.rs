@@ -208,7 +208,7 @@ impl Pool {
         let mut enabled = self.members.iter().filter_map(|member| member.taking_new());
         let is_any_up =
             enabled.any(|state| state.health.current() == Health::Up && state.is_available(now_ms));
-        self.members.iter().map(move |member| {
+        self.members.iter().filter(|it| !it.is_cut_off).map(move |member| {
             let mut status = member.status(self.name(), now_ms);
             // Having another role is a problem if no member has the required one.
             if !is_any_up && let Some(diagnostic) = &mut status.diagnostic {

@@ -30,8 +30,6 @@ mod renames;
 
 /// Why a discovered member is draining.
 const LEFT: &str = "in maintenance or deregistered at its source, or without a usable address";
-/// Why a mesh workload is forced offline, although nobody has asked for that.
-const CUT_OFF: &str = "its workload has another role, or is unhealthy, unreachable or revoked";
 
 /// Every compiled pool, by name.
 pub type PoolMap = Arc<BTreeMap<String, Arc<Pool>>>;
@@ -359,8 +357,7 @@ fn compile(
         }
         let advice = with.observed.advice(name, spec.socket_address());
         let has_left = spec.weight == 0 && leaving.contains(&**name);
-        let is_cut_off = with.is_meshed && spec.admin_state == AdminState::ForcedOffline;
-        let left = has_left.then_some(LEFT).or(is_cut_off.then_some(CUT_OFF)).map(str::to_owned);
+        let left = has_left.then(|| LEFT.to_owned());
         let mut spec = spec.clone();
         let weight_fraction = advice.map_or(1.0, |advice| advice.follow(&mut spec));
         state.notes.set_agent(left.or_else(|| advice.map(|advice| advice.to_string())));
@@ -378,6 +375,7 @@ fn compile(
             drain_until_ms: spec.drain_until_ms.map(|told_ms| state.drain.own(told_ms, learned)),
             state: Arc::clone(&state),
         };
+        let is_cut_off = with.is_meshed && spec.admin_state == AdminState::ForcedOffline;
         state.set_reset_policy(&resource.spec, is_cut_off);
         if !is_new && !unmonitored && order.restores_traffic(with.now_ms) {
             state.recheck(first_report(), with.now_ms);
@@ -389,6 +387,7 @@ fn compile(
         }
         Arc::new(Member {
             weight_fraction,
+            is_cut_off,
             refuses_sessions: with.is_meshed && spec.admin_state == AdminState::Disabled,
             ..compile_member(&spec, name, state, with.socket_directories)
         })
@@ -432,6 +431,7 @@ fn compile_member(
         weight: spec.weight,
         weight_fraction: 1.0,
         refuses_sessions: false,
+        is_cut_off: false,
         priority: spec.priority,
         quic_server_id: spec.quic_server_id,
         monitors: spec.monitors.as_slice().into(),

@@ -97,6 +97,8 @@ async fn a_replica_serves_its_further_port_and_is_no_problem() -> Result<()> {
     .await?;
     ensure!(!new_log().contains("workload is unhealthy"), "{}", new_log());
     connect_to_db(feed.address).await?;
+    let workloads = feed.shop.cluster.ctl().run(["mesh", "workloads"]).await?;
+    ensure!(workloads.contains("expected") && !workloads.contains("failed"), "{workloads}");
     let explained =
         feed.shop.cluster.ctl().run(["mesh", "explain", "orders", "--from", "web"]).await?;
     ensure!(explained.contains("orders-1") && !explained.contains("orders-3"), "{explained}");

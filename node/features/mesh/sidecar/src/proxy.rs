@@ -15,6 +15,7 @@ use ballast_l4::TcpHandlers;
 use ballast_l7::HttpHandlers;
 use ballast_mesh::protocol::SidecarStatus;
 use ballast_mesh::{Gate, TrafficReport};
+use ballast_model::diagnostic::CheckFailure;
 use ballast_model::event::EventBody;
 use ballast_model::mesh::{SidecarConfig, WorkloadState};
 use ballast_model::status::{Health, MemberStatus};
@@ -342,7 +343,11 @@ impl Proxy {
             }
             // A count of failed checks would make a healthy replica look broken.
             Some(status) if self.has_other_role(port) => {
-                (Some(WorkloadState::Unhealthy), status.diagnostic.map(|it| it.message))
+                let failure = status.diagnostic.and_then(|it| it.read::<CheckFailure>());
+                (
+                    Some(WorkloadState::Unhealthy),
+                    failure.map(|it| it.to_string()).or(Some(status.reason)),
+                )
             }
             Some(status) if status.health == Health::Down => (
                 Some(WorkloadState::Unhealthy),

@@ -31,6 +31,15 @@ impl Scheduler {
         if is_adopted && previous.health == Health::Down && report.health == Health::Checking {
             return;
         }
+        // So does an adopted role, unless a check fails: the slowest may be the one that shows that the standby works.
+        let is_incomplete = monitors.iter().any(|(_, it)| it.health() == Health::Checking);
+        if is_adopted
+            && is_incomplete
+            && standby::is_marked(&previous)
+            && !verdicts.contains(&Verdict::Failed)
+        {
+            return;
+        }
         standby::mark(&mut report, &verdicts);
         // A standby that fails stays down. One that was promoted is reported once it is up.
         let has_changed = report.health != previous.health

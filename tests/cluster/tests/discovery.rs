@@ -305,7 +305,24 @@ async fn a_canary_needs_instances_of_its_own_that_consul_still_lists() -> Result
     pair.expect_problem("rollout_shared_member", Some(&canary.to_string())).await?;
     deregister(&consul, "shared").await?;
     deregister(&consul, "c").await?;
-    pair.expect_problem("rollout_canary_down", Some("next")).await
+    pair.expect_problem("rollout_canary_down", Some("next")).await?;
+
+    // The old version's instances leave after a promotion.
+    register(&consul, "next", "c", canary).await?;
+    pair.ctl(&format!("{start} --steps 50")).await?;
+    shows("rollout status shop -o json", "\"running\"").await?;
+    pair.ctl("rollout advance shop").await?;
+    for id in ["a", "b"] {
+        deregister(&consul, id).await?;
+    }
+    let is_unlisted = |status: &ballast_model::status::ClusterStatus| {
+        let sources = status.nodes.iter().flat_map(|it| &it.status).flat_map(|it| &it.discovery);
+        sources.flat_map(|it| &it.services).any(|it| it.pool == "shop" && it.is_empty)
+    };
+    pair.cluster.wait_for_status("the old version to leave", LIMIT, is_unlisted).await?;
+    let error = pair.ctl("rollout abort shop").await.err().context("it was aborted")?;
+    ensure!(format!("{error:#}").contains("no member is available"), "{error:#}");
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

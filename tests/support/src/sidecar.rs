@@ -106,6 +106,12 @@ impl Sidecar {
         self.arguments[0] = format!("--server={server}");
     }
 
+    /// Makes it enroll with this name instead of its host's.
+    pub fn set_name(&mut self, name: &str) {
+        self.arguments.retain(|it| !it.starts_with("--name="));
+        self.arguments.push(format!("--name={name}"));
+    }
+
     /// Makes it accept calls at this address from its next start.
     pub fn set_listen(&mut self, listen: SocketAddr) {
         self.arguments.retain(|it| !it.starts_with("--listen="));

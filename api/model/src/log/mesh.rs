@@ -317,13 +317,18 @@ impl MeshRegistry {
         self.workloads.iter().find(|(_, it)| it.service == service && it.name == name)
     }
 
-    /// Whether the sidecar of the stopped workload `id` has enrolled again: a running workload has its former name and its address.
-    pub fn is_replaced(&self, id: &str, workload: &Workload) -> bool {
-        let address = workload.registration.address;
-        let name = workload.name.strip_suffix(&suffixed("", id));
-        let heir = name.filter(|_| address.is_some() && workload.state() == WorkloadState::Offline);
-        heir.and_then(|name| self.find(&workload.service, name))
-            .is_some_and(|(_, it)| it.state().is_running() && it.registration.address == address)
+    /// The entry with which the sidecar of the stopped workload `id` has enrolled again. It runs at the same address, and one
+    /// of the two has a suffix to its name.
+    pub fn successor(&self, id: &str, workload: &Workload) -> Option<&Workload> {
+        let address = workload.registration.address.filter(|_| !workload.state().is_running())?;
+        let found = self.workloads.iter().find(|(other_id, it)| {
+            it.service == workload.service
+                && it.state().is_running()
+                && it.registration.address == Some(address)
+                && (workload.name == suffixed(&it.name, id)
+                    || it.name == suffixed(&workload.name, other_id))
+        });
+        found.map(|it| &**it.1)
     }
 
     /// The IDs of the revoked workloads.

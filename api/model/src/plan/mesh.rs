@@ -44,6 +44,20 @@ pub fn warnings(config: &Config, drafts: &[AnyDraft]) -> Vec<Warning> {
             );
             warn("mesh_service_unknown", name, message);
         }
+        if let Some((old, new)) =
+            was.and_then(|it| it.spec.pools.first()).zip(draft.spec.pools.first())
+            && old != new
+            && draft.spec.pools.contains(old)
+        {
+            let message = message!(
+                "plan.mesh_first_pool_changed",
+                "its calls move to pool {new}, and so do running sidecars that have no --pool; pool {old} may become empty for \
+                 the sites and splits that use it",
+                old,
+                new
+            );
+            warn("mesh_first_pool_changed", "", message);
+        }
         for name in draft.spec.named_sites() {
             let exists = config.sites.get(name).is_some()
                 || drafts.iter().any(|it| it.kind() == Kind::Site && it.name() == name);

@@ -54,7 +54,9 @@ pub(crate) fn add_warnings(plan: &mut Plan, now: &Config, next: &Config, nodes: 
 /// Returns the outages that the change would introduce.
 fn outages(now: &Config, next: &Config, nodes: &[NodeReport]) -> Vec<Diagnostic> {
     let present = unserved::problems(now, nodes);
-    let expected: Vec<_> = nodes.iter().map(|node| expected(now, next, node)).collect();
+    let sources = nodes.iter().flat_map(|it| &it.status).flat_map(|it| &it.discovery);
+    let readable = sources.filter(|it| it.is_connected).map(|it| &it.name).collect();
+    let expected: Vec<_> = nodes.iter().map(|node| expected(now, next, node, &readable)).collect();
     let mut outages = unserved::problems(next, &expected);
     outages.retain(|outage| !present.contains(outage));
     outages
@@ -124,10 +126,18 @@ fn revocation_lists(next: &Config, plan: &Plan) -> Vec<Diagnostic> {
     ending.map(Diagnostic::from).collect()
 }
 
-/// Predicts a node's report after `next` is applied.
-fn expected(now: &Config, next: &Config, node: &NodeReport) -> NodeReport {
+/// Predicts a node's report after `next` is applied. `readable` has the discovery sources that any node can read.
+fn expected(
+    now: &Config,
+    next: &Config,
+    node: &NodeReport,
+    readable: &BTreeSet<&String>,
+) -> NodeReport {
     let mut node = node.clone();
     if let Some(status) = &mut node.status {
+        for source in status.discovery.iter_mut().filter(|it| !readable.contains(&it.name)) {
+            source.relayed_by = None;
+        }
         predict_status(now, next, status);
     }
     node

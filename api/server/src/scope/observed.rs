@@ -15,7 +15,7 @@ use super::teams;
 use super::warnings::{limit_cut_off, limit_outage, limit_site_outage};
 
 /// Parameters of problems that hold the names of resources.
-const NAMING: [(&str, Kind); 17] = [
+const NAMING: [(&str, Kind); 18] = [
     ("certificate", Kind::Certificate),
     ("discovery_source", Kind::DiscoverySource),
     ("group", Kind::TrafficGroup),
@@ -30,17 +30,18 @@ const NAMING: [(&str, Kind); 17] = [
     ("script", Kind::Script),
     ("service", Kind::MeshService),
     ("site", Kind::GlobalSite),
+    ("stable_pool", Kind::Pool),
     ("virtual_server", Kind::VirtualServer),
     ("virtual_servers", Kind::VirtualServer),
     ("zone", Kind::DnsZone),
 ];
 
 /// The other parameters that may hold text. A problem that has text in a parameter of neither list loses its details.
-const PLAIN: &str = "active actor address admin_state advertising agent answer awaited by caller cause causes clients date \
+const PLAIN: &str = "active actor address admin_state advertising agent answer awaited by caller canary cause causes clients date \
     device disk_full error error_key excluded_nodes expected fast_node from gateway heard hook host hosts kind left \
     loss member members missing mode monitor monitors name node nodes notifier operation other output overwritten owner owners \
-    path pattern plane program protocol reason received receiver response role root row serving_status slow_node \
-    state states status sysctl text tls_version undone_by workload workloads writable_nodes";
+    path pattern plane program protocol reason received receiver relayed_by response role root row serving_status slow_node \
+    stable state states status sysctl text tls_version undone_by workload workloads writable_nodes";
 
 /// Whether a resource is visible to an account. `site:NAME` stands for a site, whatever `kind` is.
 pub fn sees(scope: &Scope, config: &Config, kind: Kind, name: &str) -> bool {

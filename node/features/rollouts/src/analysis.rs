@@ -100,13 +100,15 @@ pub(crate) fn decide(settings: &RolloutSettings, sample: &Sample) -> Verdict {
     if levels.iter().any(|(sample, limit)| sample.exceeds(*limit, FAIL_Z)) {
         return Verdict::TooManyErrors;
     }
-    if sample.canary.served_count().min(sample.stable.served_count()) < SERVED_MIN_COUNT {
-        return Verdict::Wait;
-    }
-    let (excess_us, error_us) = sample.time_excess(settings.max_latency_increase_percent);
     // A pool that fails or redirects many of its requests is often fast, so its response time is no yardstick.
     let is_repair = levels[1].0.error_increase(FAIL_Z).1 < -REFUSAL_LIMIT
         || levels[2].0.error_increase(FAIL_Z).1 < -REDIRECT_LIMIT;
+    let stable_count =
+        if is_repair { sample.stable.request_count } else { sample.stable.served_count() };
+    if sample.canary.served_count().min(stable_count) < SERVED_MIN_COUNT {
+        return Verdict::Wait;
+    }
+    let (excess_us, error_us) = sample.time_excess(settings.max_latency_increase_percent);
     let is_slow = excess_us > FAIL_Z * error_us
         || sample.is_mostly_slower(settings.max_latency_increase_percent);
     if !is_repair && sample.duration_s >= WARM_UP_S.min(step_s) && is_slow {

@@ -199,16 +199,22 @@ async fn check_destination(call: &Call, action: RolloutAction) -> Answer<()> {
         snapshot.state.config.sites.get(call.name()).filter(|it| call.scope().owns(&it.labels));
     let rollout =
         site.and_then(|it| it.spec.rollout.as_ref()).filter(|it| action.applies_to(it.state));
-    let pool = match (action, rollout) {
-        (RolloutAction::Advance, Some(rollout)) => &rollout.settings.pool,
-        (RolloutAction::Abort, Some(rollout)) if rollout.percent() > 0 => &rollout.stable_pool,
+    let (pool, canary) = match (action, rollout) {
+        (RolloutAction::Advance, Some(it)) => (&it.settings.pool, None),
+        (RolloutAction::Abort, Some(it)) if it.percent() > 0 => {
+            (&it.stable_pool, Some(&it.settings.pool))
+        }
         _ => return Ok(()),
     };
     let nodes = reports(&call.app, &call.app.snapshot().state.config).await;
-    let canary = snapshot.state.config.pools.get(pool).filter(|_| action == RolloutAction::Advance);
     let is_out = |status: &NodeStatus| {
+        let is_unlisted = |name: &String| {
+            let pool = snapshot.state.config.pools.get(name);
+            pool.is_some_and(|it| is_abandoned(name, &it.spec, &status.discovery))
+        };
+        // A source that lists neither pool may have lost its data, which must not prevent an abort.
         status.pool_outages.iter().any(|it| it.pool == *pool)
-            || canary.is_some_and(|it| is_abandoned(pool, &it.spec, &status.discovery))
+            || is_unlisted(pool) && !canary.is_some_and(is_unlisted)
     };
     if !nodes.iter().flat_map(|it| &it.status).any(is_out) {
         return Ok(());

@@ -302,6 +302,7 @@ mod tests {
         let (busy, idle) = ([50_000, 0, 0], [0; 3]);
         assert_eq!(cause(&[(busy, busy), (idle, idle)], None), None);
         assert_eq!(cause(&[(idle, busy)], None), None);
+        assert_eq!(cause(&[([0, 0, 600], [900, 0, 0])], None), None, "a fix of a total outage");
         assert_eq!(cause(&[(busy, busy)], Some(CheckFailure::Mesh)), Some(CheckFailure::Mesh));
         assert_eq!(cause(&[(idle, idle)], None), Some(CheckFailure::Inconclusive));
         assert_eq!(cause(&[], None), Some(CheckFailure::Inconclusive));

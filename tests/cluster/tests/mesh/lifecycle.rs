@@ -6,7 +6,9 @@ use anyhow::{Result, ensure};
 use ballast_model::PlanOptions;
 use ballast_model::mesh::WorkloadState;
 use ballast_test_support::wait::wait_for_some;
-use ballast_test_support::{Cluster, Lab, Load, LoadOptions, Node, process, programs, wait_for};
+use ballast_test_support::{
+    Cluster, Lab, Load, LoadOptions, Node, Sidecar, process, programs, wait_for,
+};
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -224,4 +226,56 @@ async fn a_drain_moves_persistent_sessions() -> Result<()> {
     let next = server_of_session().await;
     ensure!(next.is_some_and(|it| it != first), "{next:?}");
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_drain_that_misses_the_sidecar_at_its_address_fails() -> Result<()> {
+    let mut shop = Shop::on_one_node().await?;
+    let (host, app) = (shop.lab.host("db-2", 28)?, shop.orders[0].1.tcp());
+    let mut twin = Sidecar::prepare(&shop.cluster, &host, "db", Some(app)).await?;
+    twin.set_name("db-1");
+    twin.resume()?;
+    wait_for("it to enroll", LIMIT, async || twin.log().contains("workload is healthy")).await?;
+    twin.process()?.kill()?;
+    shop.db.process()?.kill()?;
+    twin.set_listen(shop.db.listen());
+    twin.resume()?;
+    wait_for("the drain to name the other workload", LIMIT, async || {
+        let drained = shop.cluster.ctl().run(["mesh", "drain", "db", "db-1", "--force"]).await;
+        drained.is_err_and(|it| format!("{it:#}").contains("now runs as db-1-"))
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_plan_warns_that_sidecars_follow_a_new_first_pool() -> Result<()> {
+    let shop = Shop::on_one_node().await?;
+    for (pools, warns) in [(["next", "web"], true), (["web", "next"], false)] {
+        let declared = json!({
+            "pools": [{ "name": "next", "spec": {} }],
+            "mesh_services": [{ "name": "web", "spec": { "pools": pools } }],
+        });
+        let planned = json!(shop.cluster.client().plan(&declared, &PlanOptions::default()).await?);
+        ensure!(planned.to_string().contains("mesh_first_pool_changed") == warns, "{planned}");
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn renaming_the_pool_of_a_service_loses_no_request() -> Result<()> {
+    let shop = Shop::on_one_node().await?;
+    let mut load = post(&shop, shop.url("/echo")).await?;
+    let mut file = super::declaration(shop.ports, 0, 0);
+    file.as_object_mut().map(|it| it.remove("meshes"));
+    for round in ["new", "newer"] {
+        for (index, service) in ["web", "orders"].into_iter().enumerate() {
+            let pool = format!("{service}-{round}");
+            file["pools"][index]["name"] = json!(pool);
+            file["mesh_services"][index]["spec"]["pools"] = json!([pool]);
+        }
+        file["virtual_servers"][0]["spec"]["pool"] = json!(format!("web-{round}"));
+        shop.cluster.apply(&file).await?;
+        load.wait_for_requests(50).await?;
+    }
+    ensure_no_loss(load).await
 }

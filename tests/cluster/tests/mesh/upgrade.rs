@@ -301,3 +301,25 @@ async fn two_primaries_in_one_pool_are_reported() -> Result<()> {
     drop(pooled);
     db.cluster.wait_for_status("one primary", LIMIT, |it| !is_reported(it)).await.map(drop)
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_upgrade_closes_an_idle_connection_of_the_application_only_with_a_response() -> Result<()>
+{
+    let mut shop = Shop::on_one_node().await?;
+    let request = b"HEAD /echo HTTP/1.1\r\nHost: orders\r\n\r\n";
+    let mut idle = TcpStream::connect(shop.web[0].local(shop.ports.orders)).await?;
+    idle.write_all(request).await?;
+    let mut head = Vec::new();
+    while !head.ends_with(b"\r\n\r\n") {
+        head.push(timeout(LIMIT, idle.read_u8()).await??);
+    }
+    shop.web[0].upgrade(LIMIT).await?;
+    // Longer than a drain waits for the next request.
+    let closed = timeout(std::time::Duration::from_secs(3), idle.read_u8()).await;
+    ensure!(closed.is_err(), "{}", shop.web[0].log());
+    idle.write_all(request).await?;
+    let mut response = String::new();
+    timeout(LIMIT, idle.read_to_string(&mut response)).await??;
+    ensure!(response.starts_with("HTTP/1.1 200"), "{response}");
+    wait_for("the old process to exit", LIMIT, async || shop.web[0].process_count() == 1).await
+}

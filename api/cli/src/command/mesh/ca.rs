@@ -9,6 +9,7 @@ use ballast_model::pem;
 use clap::Subcommand;
 
 use crate::command::Context;
+use crate::command::unconfirmed::with_retries;
 use crate::failure::Failure;
 use crate::output::note;
 use crate::text::{safe, utc};
@@ -105,7 +106,7 @@ async fn has_switched_within(client: &Client, timeout_s: u32) -> Result<bool, Fa
     let deadline = Instant::now() + Duration::from_secs(timeout_s.into());
     let mut shown = String::new();
     while Instant::now() < deadline {
-        let rotation = client.mesh_status().await?.ca_rotation;
+        let rotation = with_retries(async || client.mesh_status().await).await?.ca_rotation;
         let Some(rotation) = rotation.filter(|it| it.step != MeshCaStep::Switched) else {
             return Ok(true);
         };

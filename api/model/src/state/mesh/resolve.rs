@@ -120,9 +120,17 @@ impl Workload {
 impl State {
     /// The configuration in which the pools of mesh services have their workloads as members. It is never stored.
     pub fn config_with_workloads(&self) -> Config {
-        let mut by_pool = BTreeMap::<_, Vec<_>>::new();
+        let (mut by_pool, mut orphans) =
+            (BTreeMap::<_, Vec<_>>::new(), BTreeMap::<_, Vec<_>>::new());
         for workload in self.mesh.workloads.values() {
             for Membership { service, pool, address } in workload.registered_pools(&self.config) {
+                let pools = self.config.mesh_services.get(service).map(|it| &it.spec.pools);
+                if pools.is_some_and(|it| !it.contains(pool))
+                    && self.config.mesh_service_of(pool).is_none()
+                    && !workload.registration.failing_pools.contains(pool)
+                {
+                    orphans.entry(service).or_default().extend(address.map(|it| (&**workload, it)));
+                }
                 by_pool
                     .entry((service, pool))
                     .or_default()
@@ -132,7 +140,17 @@ impl State {
         let mut config = self.config.clone();
         for service in self.config.mesh_services.iter() {
             for pool in service.spec.pools.iter().filter_map(|name| self.config.pools.get(name)) {
-                let workloads = by_pool.remove(&(&service.name, &pool.name)).unwrap_or_default();
+                let mut workloads =
+                    by_pool.remove(&(&service.name, &pool.name)).unwrap_or_default();
+                // After the first pool was renamed, its workloads must not wait until their sidecars have joined it.
+                let serves = |it: &Workload| {
+                    it.state() == WorkloadState::Healthy
+                        && !it.registration.failing_pools.contains(&pool.name)
+                };
+                let renamed = orphans
+                    .remove(&service.name)
+                    .filter(|_| !workloads.iter().any(|it| serves(it.0)));
+                workloads.extend(renamed.into_iter().flatten());
                 let members = members(workloads, pool);
                 let has_standby = members.iter().any(|it| it.priority > 0);
                 let spec = PoolSpec {

@@ -165,6 +165,19 @@ fn only_healthy_workloads_of_the_pools_own_service_are_members() {
 }
 
 #[test]
+fn the_workloads_of_a_renamed_pool_serve_until_one_has_joined_it() {
+    let mut state = shop();
+    let token = add_token(&mut state, false);
+    for id in ["a", "b"] {
+        enroll(&mut state, id, &token, 1).unwrap();
+        register(&mut state, id, 2, WorkloadState::Healthy, "former");
+    }
+    assert_eq!(members(&state, "orders").len(), 2);
+    register(&mut state, "b", 3, WorkloadState::Healthy, "orders");
+    assert_eq!(members(&state, "orders"), [("b".to_owned(), AdminState::Enabled)]);
+}
+
+#[test]
 fn a_new_workload_takes_the_name_of_a_stopped_one_but_not_of_a_running_one() {
     for (first_state, names) in
         [(WorkloadState::Offline, ["a-a", "a"]), (WorkloadState::Healthy, ["a", "a-b"])]

@@ -57,3 +57,21 @@ fn only_the_owner_of_a_group_is_advised_to_move_it() {
         assert_eq!(all.len(), expected_count, "{scope}: {all:?}");
     }
 }
+
+#[test]
+fn owners_can_read_the_problems_of_rollouts_discovery_and_mesh_services() {
+    let (scope, config) =
+        (serde_json::from_value(serde_json::json!(["team=own"])).unwrap(), Config::default());
+    let filter = ErrorFilter::new(&scope, &config);
+    let is_of_teams = |it: &Diagnostic| {
+        let is_of_mesh = it.resource.as_ref().is_some_and(|it| it.kind == Kind::Mesh.singular());
+        ["rollout_", "discovery_", "mesh_"].iter().any(|area| it.code.starts_with(area))
+            && !is_of_mesh
+    };
+    let problems: Vec<_> =
+        ballast_model::diagnostic::samples::all().into_iter().filter(is_of_teams).collect();
+    assert!(problems.len() > 10);
+    for problem in problems {
+        assert_eq!(without_hidden(&scope, &config, &filter, problem.clone()), problem);
+    }
+}

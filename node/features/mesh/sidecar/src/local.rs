@@ -55,10 +55,11 @@ pub(super) fn config(
         let Some(pool) = callee.pools.first() else { continue };
         let protocol =
             if callee.protocol == MeshProtocol::Http { Protocol::Http } else { Protocol::Tcp };
-        let spec = VirtualServerSpec {
+        let mut spec = VirtualServerSpec {
             policies: callee.policies.clone(),
             ..transparent(protocol, SocketAddr::new(arguments.outbound_address, call.port), pool)
         };
+        spec.http.keep_alive = !is_old;
         put(&mut config.virtual_servers, &call.service, spec);
     }
     for port in inbound::all(arguments) {

@@ -116,7 +116,7 @@ pub(super) async fn linger(
     // Cancel-safe: the remaining connections are cut afterward.
     tokio::select! {
         biased;
-        () = proxy.leave_to_successor() => tracing::info!("old process finished draining connections"),
+        () = proxy.leave_to_successor(sidecar) => tracing::info!("old process finished draining connections"),
         Err(error) = apply_changes(sidecar, proxy, current) => {
             tracing::warn!("closing the old process's connections: {error:#}");
         }

@@ -44,6 +44,9 @@ const ACCESS_LOG_LIMIT: Duration = Duration::from_secs(2);
 /// How long a new process waits to know its application's health before it accepts calls anyway.
 const HEALTH_LIMIT: Duration = Duration::from_secs(5);
 
+/// How long an old process keeps the application's idle HTTP connections, to close each with its next response.
+const IDLE_CLIENT_LIMIT: Duration = Duration::from_secs(600);
+
 /// The phase of a shutdown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Phase {
@@ -187,9 +190,25 @@ impl Proxy {
     }
 
     /// Stops accepting and probing, and returns when the last connection has closed.
-    pub(super) async fn leave_to_successor(&self) {
+    pub(super) async fn leave_to_successor(&self, sidecar: &Sidecar) {
         self.plane.leave_to_successor().await;
         self.prober.shutdown().await;
+        // A drain closes idle connections, which many HTTP clients notice only when their next request fails.
+        let has_clients = || {
+            let received = sidecar.received.borrow();
+            let is_http_call = |name: &str| {
+                let callee =
+                    received.config.as_ref().and_then(|it| it.resources.mesh_services.get(name));
+                callee.is_some_and(|it| it.spec.protocol == MeshProtocol::Http)
+            };
+            self.counters.all().iter().any(|it| is_http_call(it.name()) && it.connections() > 0)
+        };
+        let closed = async {
+            while has_clients() {
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
+        };
+        let _late = timeout(IDLE_CLIENT_LIMIT, closed).await;
         self.plane.drain(Duration::from_millis(local::NEVER_MS)).await;
     }
 

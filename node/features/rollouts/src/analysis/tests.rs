@@ -198,9 +198,10 @@ fn a_canary_fails_if_it_redirects_clearly_more_requests() {
 
 #[test]
 fn a_canary_may_be_slower_than_a_pool_that_fails_fast() {
-    let stable = Service { error_rate: 0.5, ..STEADY };
     let canary = Service { median_us: 7.0 * STEADY.median_us, ..STEADY };
-    assert_eq!(roll_out(stable, canary, 100, 1), Verdict::Pass);
+    for error_rate in [0.5, 1.0] {
+        assert_eq!(roll_out(Service { error_rate, ..STEADY }, canary, 100, 1), Verdict::Pass);
+    }
 }
 
 #[test]

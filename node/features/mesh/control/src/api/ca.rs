@@ -276,7 +276,7 @@ pub(super) fn rotation(
         // A pod that starts again enrolls again automatically.
         stopped_workloads: workloads(&|id, it| {
             it.state() == WorkloadState::Offline
-                && !state.mesh.is_replaced(id, it)
+                && state.mesh.successor(id, it).is_none()
                 && !may_run(it)
                 && !matches!(it.credential, Credential::Pod(_))
                 && (is_behind(it) || !authorities.has_switched())

@@ -24,7 +24,24 @@ pub(super) async fn revoke(call: &Call) -> Answer {
         MeshChange::Revoke { service: workload.service.clone(), workload: workload.name.clone() };
     let response = change(call, revocation).await?;
     check_owners(&call.app, workload).await?;
+    check_successor(&snapshot.state, workload)?;
     Ok(response)
+}
+
+/// Fails if the name of `workload` is also that of the machine where another workload now runs, which was probably meant.
+fn check_successor(state: &State, workload: &Workload) -> Answer<()> {
+    let entry = state.mesh.find(&workload.service, &workload.name);
+    let successor = entry.and_then(|(id, it)| state.mesh.successor(id, it));
+    let Some(other) = successor.filter(|it| it.name.starts_with(&workload.name)) else {
+        return Ok(());
+    };
+    let detail = message!(
+        "mesh.workload_replaced",
+        "the change is stored, but {name} had already stopped; its sidecar now runs as {other}, so repeat the command for that workload",
+        name = workload.name,
+        other = other.name
+    );
+    Err(Failure::new(409, "not_able", "The workload has another name", detail))
 }
 
 /// If the workload in the path is one that the registry lacks, adds it as revoked.
@@ -69,6 +86,7 @@ pub(super) async fn set_drained(call: &Call, drained: bool) -> Answer {
     }
     drop(draining);
     check_owners(&call.app, workload).await?;
+    check_successor(&snapshot.state, workload)?;
     Ok(response)
 }
 

@@ -57,7 +57,7 @@ pub(super) fn statuses(
             let fault = registration
                 .fault
                 .filter(|_| own.is_none() && workload.state() != WorkloadState::Revoked)
-                .filter(|_| !state.mesh.is_replaced(id, workload));
+                .filter(|_| state.mesh.successor(id, workload).is_none());
             // The registry keeps a pool's last members, and cannot change without a quorum.
             let is_failing =
                 fault.is_some() || own.is_some_and(|it| it.state == Some(WorkloadState::Unhealthy));
@@ -83,9 +83,10 @@ pub(super) fn statuses(
             });
             let expires_s =
                 sidecar.map_or(registration.certificate_expires_s, |(.., expires_s)| *expires_s);
+            let has_left = own.is_some_and(|it| it.state == Some(WorkloadState::Offline));
             let trouble = fault
                 .map(describe)
-                .or_else(|| (own?.state? == WorkloadState::Offline).then(|| LEFT.to_owned()))
+                .or_else(|| has_left.then(|| LEFT.to_owned()))
                 .or_else(|| own?.health_reason.clone())
                 .or(ejected)
                 .or_else(|| is_waiting.then(|| WAITING.to_owned()));
@@ -102,6 +103,7 @@ pub(super) fn statuses(
                 address: registration.address,
                 state: match workload.state() {
                     WorkloadState::Healthy if is_failing => WorkloadState::Unhealthy,
+                    WorkloadState::Healthy if has_left && !has_quorum => WorkloadState::Offline,
                     other => other,
                 },
                 since_ms: workload.since_ms,

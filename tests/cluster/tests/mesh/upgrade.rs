@@ -317,6 +317,13 @@ async fn an_upgrade_closes_an_idle_connection_of_the_application_only_with_a_res
     // Longer than a drain waits for the next request.
     let closed = timeout(std::time::Duration::from_secs(3), idle.read_u8()).await;
     ensure!(closed.is_err(), "{}", shop.web[0].log());
+    // The old process needs a certificate from the new CA for its next connection.
+    shop.cluster.ctl().run(["mesh", "ca", "rotate"]).await?;
+    shop.cluster.ctl().run(["mesh", "ca", "finish", "--force"]).await?;
+    for (sidecar, _) in &mut shop.orders {
+        sidecar.upgrade(LIMIT).await?;
+        wait_for("its old process to exit", LIMIT, async || sidecar.process_count() == 1).await?;
+    }
     idle.write_all(request).await?;
     let mut response = String::new();
     timeout(LIMIT, idle.read_to_string(&mut response)).await??;

@@ -21,7 +21,7 @@ use tokio::time::{sleep, timeout};
 use super::Sidecar;
 use super::proxy::Proxy;
 use super::shutdown::next_stop;
-use super::state_dir::Received;
+use super::state_dir::{Received, StoredIdentity};
 use super::upgrade::{ToNew, ToOld, open_parcel};
 
 /// How often an old process reports its activity, and how soon a change that could not be sent is retried.
@@ -107,8 +107,20 @@ pub(super) async fn linger(
         next_stop(signals, proxy).await;
         let _late = timeout(sidecar.arguments.drain_timeout(), next_stop(signals, proxy)).await;
     };
+    // It still makes calls for the application's open connections, so it needs the certificates that the current process gets.
+    let read_at = Cell::new(None);
+    let reload_identity = || {
+        let modified_at = sidecar.state_dir.modified_at::<StoredIdentity>();
+        if read_at.replace(modified_at) != modified_at
+            && let Some(stored) = sidecar.state_dir.read::<StoredIdentity>()
+            && let Err(error) = sidecar.credentials.set(&stored.chain_pem, &stored.key_pem)
+        {
+            tracing::warn!(%error, "the old process keeps its certificate");
+        }
+    };
     let report = async {
         while current.send(&ToNew::Activity(proxy.activity(sidecar)), &[]).await.is_ok() {
+            reload_identity();
             sleep(INTERVAL).await;
         }
         pending::<()>().await;
@@ -117,7 +129,7 @@ pub(super) async fn linger(
     tokio::select! {
         biased;
         () = proxy.leave_to_successor(sidecar) => tracing::info!("old process finished draining connections"),
-        Err(error) = apply_changes(sidecar, proxy, current) => {
+        Err(error) = apply_changes(sidecar, proxy, current, reload_identity) => {
             tracing::warn!("closing the old process's connections: {error:#}");
         }
         () = stopped => tracing::warn!("closing the old process's connections after a stop signal"),
@@ -125,11 +137,17 @@ pub(super) async fn linger(
     }
 }
 
-async fn apply_changes(sidecar: &Sidecar, proxy: &Proxy, current: &Channel) -> Result<Infallible> {
+async fn apply_changes(
+    sidecar: &Sidecar,
+    proxy: &Proxy,
+    current: &Channel,
+    reload_identity: impl Fn(),
+) -> Result<Infallible> {
     loop {
         match current.receive().await {
             Ok((ToOld::Changed, mut parcels)) => {
                 let (received, phase) = (open_parcel(parcels.pop())?, *sidecar.phase.borrow());
+                reload_identity();
                 proxy.apply(sidecar, &received, phase).await;
                 sidecar.received.send_replace(received);
             }

@@ -111,6 +111,10 @@ impl StateDir {
         read.ok()
     }
 
+    pub(super) fn modified_at<T: Stored>(&self) -> Option<std::time::SystemTime> {
+        fs::metadata(self.path.join(T::NAME)).and_then(|it| it.modified()).ok()
+    }
+
     pub(super) async fn write<T: Stored>(&self, value: &T) -> Result<()> {
         let (directory, bytes) = (self.path.clone(), serde_json::to_vec(value)?);
         let write = move || -> io::Result<()> {

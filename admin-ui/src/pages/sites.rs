@@ -176,6 +176,7 @@ fn row(name: &str, site: &Listed, observed: &Observed<'_>, hosts: &Hosts, now_ms
     let rollout = site.canary.as_ref().map(|pool| say!("Rolling out to pool {pool}", pool));
     let note = match &site.policy {
         Some(_) => tr!("Host rule"),
+        None if site.is_from_labels && rollout.is_none() => tr!("From container labels"),
         None if site.is_resource => rollout.as_deref().unwrap_or_default(),
         None => tr!("Default site"),
     };

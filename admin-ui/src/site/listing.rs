@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use ballast_model::spec::discovery_source::CONTROLLER;
 use ballast_model::spec::site::rollout::Rollout;
 use ballast_model::spec::site::{certificate_name, covers};
 use ballast_model::{Kind, Protocol, Resource, ResourceRef};
@@ -36,6 +37,7 @@ pub(crate) struct Listed {
     pub(crate) name: String,
     pub(crate) is_resource: bool,
     pub(crate) is_disabled: bool,
+    pub(crate) is_from_labels: bool,
     /// The policy that has its rule, if it is one.
     pub(crate) policy: Option<String>,
     pub(crate) servers: Vec<String>,
@@ -66,6 +68,7 @@ impl Listed {
             name: name.to_owned(),
             is_resource: true,
             is_disabled: spec["enabled"] == false,
+            is_from_labels: document["labels"]["ballast.lb/controller"] == CONTROLLER,
             servers: list("virtual_servers").collect(),
             domains: list("domains").collect(),
             pools,

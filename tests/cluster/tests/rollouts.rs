@@ -444,3 +444,38 @@ async fn a_protected_site_is_not_rolled_out_to_containers_that_another_pool_serv
     shop.cluster.apply(&shop.file).await?;
     shop.roll_out().await
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_rollout_needs_a_canary_whose_changes_are_confirmed() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let mut shop = Shop::start(Cluster::one_node(&lab).await?, |_| {}).await?;
+    shop.cluster.use_node(0).await?;
+    shop.file["pools"][1]["spec"]["members"][0]["weight"] = 2.into();
+    let mut options = ballast_client::ApplyOptions::default();
+    options.confirm_within_ms = Some(600_000);
+    let change = shop.cluster.client().apply_with(&shop.file, &options).await?.value.index;
+    let refusal = format!("{:?}", shop.roll_out().await.err().context("it has started")?);
+    ensure!(refusal.contains("confirm that change first"), "{refusal}");
+    shop.cluster.ctl().run(["confirm", &change.to_string()]).await?;
+    shop.roll_out().await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_preview_of_a_restore_warns_of_a_return_to_an_empty_pool() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let mut shop = Shop::start(Cluster::one_node(&lab).await?, |_| {}).await?;
+    shop.cluster.use_node(0).await?;
+    let directory = shop.cluster.operator().dir()?;
+    let [passphrase, backup] =
+        ["passphrase", "lb.age"].map(|it| directory.join(it).display().to_string());
+    std::fs::write(&passphrase, "correct horse battery\n")?;
+    shop.cluster.ctl().run(["backup", "create", &backup, "--passphrase-file", &passphrase]).await?;
+    (shop.file["sites"][0]["spec"]["pool"], shop.file["pools"][0]["spec"]) =
+        ("v2".into(), json!({}));
+    shop.cluster.apply(&shop.file).await?;
+    let restore =
+        ["restore", &backup, "--passphrase-file", &passphrase, "--only", "sites", "--dry-run"];
+    let preview = shop.cluster.ctl().run(restore).await?;
+    ensure!(preview.contains("pool v1 has no members"), "{preview}");
+    Ok(())
+}

@@ -52,7 +52,7 @@ pub(crate) fn add_warnings(plan: &mut Plan, now: &Config, next: &Config, nodes: 
 }
 
 /// Returns the outages that the change would introduce.
-fn outages(now: &Config, next: &Config, nodes: &[NodeReport]) -> Vec<Diagnostic> {
+pub(crate) fn outages(now: &Config, next: &Config, nodes: &[NodeReport]) -> Vec<Diagnostic> {
     let present = unserved::problems(now, nodes);
     let sources = nodes.iter().flat_map(|it| &it.status).flat_map(|it| &it.discovery);
     let readable = sources.filter(|it| it.is_connected).map(|it| &it.name).collect();

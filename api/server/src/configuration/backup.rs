@@ -33,7 +33,7 @@ use crate::base::failure::{self, Answer, Failure, chain};
 use crate::base::schema::schema;
 use crate::changes::prepare::{prepare, seal_if_changed};
 use crate::changes::warnings::{snat, warnings};
-use crate::changes::write;
+use crate::changes::{outlook, write};
 use crate::configuration::declaration::planned_edits;
 use crate::configuration::history;
 use crate::context::accesses;
@@ -365,6 +365,8 @@ async fn restore(call: &Call) -> Answer {
     if let Some(index) = required {
         (done.written, done.index) = (true, done.index.max(index));
     }
+    let reports = outlook::observed(call, &before.state.config, call.flag("dry_run")?).await;
+    plan.warn(outlook::outages(&before.state.config, &done.state.config, &reports));
     plan.warn(warnings(&call.app, &done.state.config, &plan));
     let restored_sites: BTreeSet<_> = plan
         .items

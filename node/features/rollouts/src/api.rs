@@ -16,6 +16,7 @@ use ballast_model::{
     Role, SiteSpec, message,
 };
 
+use crate::controller::unconfirmed_change;
 use crate::problems::members;
 use crate::windows::{gather, is_abandoned, shared_member};
 
@@ -93,6 +94,9 @@ async fn start(call: &Call) -> Answer {
     let settings: RolloutSettings = call.json()?;
     let snapshot = call.fresh_snapshot().await?;
     let config = &snapshot.state.config;
+    if config.pools.get(&settings.pool).is_some() {
+        check_confirmed(call, &settings.pool)?;
+    }
     let is_discovered = config.pools.get(&settings.pool).is_some_and(|it| it.spec.has_discovery());
     let nodes = if is_discovered { reports(&call.app, config).await } else { Vec::new() };
     // A name that is too long for a note is reported below.
@@ -144,6 +148,16 @@ async fn start(call: &Call) -> Answer {
         Ok(())
     })
     .await
+}
+
+fn check_confirmed(call: &Call, pool: &str) -> Answer<()> {
+    let Some(change) = unconfirmed_change(&call.app.snapshot().state, pool) else { return Ok(()) };
+    Err(conflict(message!(
+        "rollout.pool_unconfirmed",
+        "pool {pool} would be edited again if change {change} were rolled back; confirm that change first",
+        pool,
+        change
+    )))
 }
 
 /// A third pool through which clients could reach the canary's containers without the site's protections.
@@ -200,7 +214,10 @@ async fn check_destination(call: &Call, action: RolloutAction) -> Answer<()> {
     let rollout =
         site.and_then(|it| it.spec.rollout.as_ref()).filter(|it| action.applies_to(it.state));
     let (pool, canary) = match (action, rollout) {
-        (RolloutAction::Advance, Some(it)) => (&it.settings.pool, None),
+        (RolloutAction::Advance, Some(it)) => {
+            check_confirmed(call, &it.settings.pool)?;
+            (&it.settings.pool, None)
+        }
         (RolloutAction::Abort, Some(it)) if it.percent() > 0 => {
             (&it.stable_pool, Some(&it.settings.pool))
         }

@@ -220,25 +220,28 @@ fn judge(
             comparison: sample.comparison(),
         })
     };
-    let mut sum = Sample::default();
+    let (mut sum, mut evidence) = (Sample::default(), Sample::default());
     for (resource, periods) in measured {
         let sample = periods.sample();
+        evidence.add(&periods.evidence());
         match decide(&settings, &sample) {
             Verdict::TooManyErrors => {
-                return Err(failed(CheckFailure::Errors, Some(resource), &sample));
+                return Err(failed(CheckFailure::Errors, Some(resource), &periods.evidence()));
             }
-            Verdict::TooSlow => return Err(failed(CheckFailure::Latency, Some(resource), &sample)),
+            Verdict::TooSlow => {
+                return Err(failed(CheckFailure::Latency, Some(resource), &periods.evidence()));
+            }
             Verdict::Pass | Verdict::Wait => sum.add(&sample),
         }
     }
     if let Some((resource, periods)) = measured.iter().find(|it| it.1.has_collapsed()) {
-        return Err(failed(CheckFailure::Traffic, Some(resource), &periods.sample()));
+        return Err(failed(CheckFailure::Traffic, Some(resource), &periods.evidence()));
     }
     let cached_count: u64 = measured.iter().map(|it| it.1.after.cached_count).sum();
     let is_undecided = decide(&settings, &sum) != Verdict::Pass
         || sum.canary.request_count.saturating_sub(cached_count) < UNCACHED_MIN_COUNT;
     let cause = obstacle.or(is_undecided.then_some((CheckFailure::Inconclusive, None)));
-    cause.map_or(Ok(()), |(cause, pool)| Err(failed(cause, pool.as_ref(), &sum)))
+    cause.map_or(Ok(()), |(cause, pool)| Err(failed(cause, pool.as_ref(), &evidence)))
 }
 
 #[cfg(test)]
@@ -284,6 +287,15 @@ mod tests {
                 has_collapsed
             );
         }
+    }
+
+    #[test]
+    fn the_evidence_has_the_real_traffic_of_a_quiet_site() {
+        let site = ResourceRef { kind: Kind::Site, name: "shop".to_owned() };
+        let (before, after) = (minute([2, 0, 0]), minute([0, 7, 0]));
+        let periods = Periods { before, after, duration_s: 60, is_narrowed: false };
+        let stable = judge(&[(site, periods)], 120, None).unwrap_err().comparison.stable;
+        assert_eq!((stable.request_count, stable.client_error_count), (2, 0));
     }
 
     #[test]

@@ -8,7 +8,7 @@ use ballast_api::context::app::App;
 use ballast_clock::now_ms;
 use ballast_model::spec::site::rollout::{Rollout, RolloutState};
 use ballast_model::{
-    AnyDraft, Command, CommandBody, Edit, Origin, Outcome, Precondition, Rejection,
+    AnyDraft, Command, CommandBody, Edit, Kind, Origin, Outcome, Precondition, Rejection, State,
 };
 use futures_util::future::join_all;
 use tokio::time::{MissedTickBehavior, interval};
@@ -41,7 +41,8 @@ pub(crate) async fn run(app: &App) {
 }
 
 async fn check(app: &App, site: &Site, rollout: &Rollout) {
-    let Some(report) = gather(app, site, rollout).await else { return };
+    let Some(mut report) = gather(app, site, rollout).await else { return };
+    report.is_ready &= unconfirmed_change(&app.snapshot().state, &rollout.settings.pool).is_none();
     let Some((next, reason)) = next(rollout, &report) else { return };
     let (pool, state, percent) = (&rollout.settings.pool, next.state.as_str(), next.percent());
     let mut draft = site.to_draft();
@@ -61,6 +62,13 @@ async fn check(app: &App, site: &Site, rollout: &Rollout) {
         Ok(_) => tracing::info!(site, pool, state, percent, reason, "changed a rollout"),
         Err(error) => tracing::warn!(site, %error, "cannot change a rollout"),
     }
+}
+
+/// An unconfirmed change to the canary's pool. Its rollback would replace the version that the rollout has checked.
+pub(crate) fn unconfirmed_change(state: &State, pool: &str) -> Option<u64> {
+    let mut changes = state.cluster.provisional.iter();
+    let change = changes.find(|it| it.touched().any(|it| it.kind == Kind::Pool && it.name == pool));
+    change.map(|it| it.index)
 }
 
 /// The next state of `rollout` and the reason for it, unless it stays as it is.

@@ -66,6 +66,11 @@ impl Periods {
         Sample { duration_s: self.duration_s, stable, canary }
     }
 
+    /// What was measured, without the assumption that [`Self::sample`] makes.
+    pub(crate) fn evidence(&self) -> Sample {
+        Sample { stable: self.before.counts, ..self.sample() }
+    }
+
     /// Whether clearly fewer requests succeed than before. Clients that are refused or cut off cause no errors.
     pub(crate) fn has_collapsed(&self) -> bool {
         let rate = self.before.success_count as f64 / self.before.sampled_s.max(1) as f64;

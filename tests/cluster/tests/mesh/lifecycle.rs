@@ -248,16 +248,27 @@ async fn a_drain_that_misses_the_sidecar_at_its_address_fails() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_plan_warns_that_sidecars_follow_a_new_first_pool() -> Result<()> {
+async fn a_new_first_pool_needs_a_workload_and_gets_a_warning() -> Result<()> {
     let shop = Shop::on_one_node().await?;
-    for (pools, warns) in [(["next", "web"], true), (["web", "next"], false)] {
-        let declared = json!({
+    let with = |pools: [&str; 2]| {
+        json!({
             "pools": [{ "name": "next", "spec": {} }],
-            "mesh_services": [{ "name": "web", "spec": { "pools": pools } }],
-        });
-        let planned = json!(shop.cluster.client().plan(&declared, &PlanOptions::default()).await?);
-        ensure!(planned.to_string().contains("mesh_first_pool_changed") == warns, "{planned}");
-    }
+            "mesh_services": [{ "name": "orders", "spec": { "pools": pools } }],
+        })
+    };
+    shop.cluster.apply(&with(["orders", "next"])).await?;
+    let (reordered, options) = (with(["next", "orders"]), PlanOptions::default());
+    let planned = shop.cluster.client().plan(&reordered, &options).await;
+    ensure!(planned.as_ref().is_err_and(|it| it.code() == Some("not_able")), "{planned:?}");
+
+    let (host, app) = (shop.lab.host("orders-3", 28)?, shop.orders[0].1.http());
+    let mut pinned = Sidecar::prepare(&shop.cluster, &host, "orders", Some(app))
+        .await?
+        .with(&[], &["--pool=next"]);
+    pinned.resume()?;
+    pinned.wait_for_state(&shop.cluster, WorkloadState::Healthy).await?;
+    let planned = json!(shop.cluster.client().plan(&reordered, &options).await?);
+    ensure!(planned.to_string().contains("mesh_first_pool_changed"), "{planned}");
     Ok(())
 }
 

@@ -330,3 +330,22 @@ async fn an_upgrade_closes_an_idle_connection_of_the_application_only_with_a_res
     ensure!(response.starts_with("HTTP/1.1 200"), "{response}");
     wait_for("the old process to exit", LIMIT, async || shop.web[0].process_count() == 1).await
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_status_reports_a_configuration_that_cannot_be_stored_until_it_is() -> Result<()> {
+    let db = Database::start().await?;
+    // A file cannot replace a directory.
+    let stored = db.caller.host().dir()?.join("sidecar/configuration.json");
+    wait_for("the first configuration", LIMIT, async || {
+        std::fs::remove_file(&stored).is_ok() && std::fs::create_dir(&stored).is_ok()
+    })
+    .await?;
+    db.cluster.client().revoke_workload("db", "db-1").await?;
+    let is_reported =
+        |it: &ClusterStatus| it.problems.iter().any(|it| it.contains("an older configuration"));
+    db.cluster.wait_for_status("the failed write", LIMIT, is_reported).await?;
+    std::fs::remove_dir(&stored)?;
+    db.cluster.wait_for_status("the next write", LIMIT, |it| !is_reported(it)).await?;
+    ensure!(stored.is_file());
+    Ok(())
+}

@@ -100,7 +100,9 @@ fn form(page: Page, open: RwSignal<bool>) -> AnyView {
     };
     let error_at = move |pointer: &str| {
         let errors = problem.get()?.errors;
-        errors.iter().find(|it| it.pointer.starts_with(pointer)).map(i18n::fault)
+        let error = errors.iter().find(|it| it.pointer.starts_with(pointer))?;
+        let is_unselected = pointer == "/pool" && pool.read_untracked().is_empty();
+        Some(if is_unselected { tr!("Select a pool").to_owned() } else { i18n::fault(error) })
     };
     let [route_error, pool_error, steps_error, step_error, errors_error, latency_error] =
         POINTERS.map(|pointer| Signal::derive(move || error_at(pointer)));

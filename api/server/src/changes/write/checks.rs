@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use axum::http::Method;
-use ballast_model::{Command, CommandBody, Config, FieldError, Problem, Snapshot, State};
+use ballast_model::mesh::WorkloadState;
+use ballast_model::{Command, CommandBody, Config, FieldError, Problem, Snapshot, State, message};
 
 use super::{Rehearsal, Rehearsed, refused_for, rehearse_on};
 use crate::base::controlled;
-use crate::base::failure::Answer;
+use crate::base::failure::{Answer, Failure};
 use crate::changes::{capacity, released};
 use crate::context::call::Call;
 use crate::scope;
@@ -57,6 +58,7 @@ pub(super) async fn run(
             if call.route.method != Method::PATCH {
                 controlled::check_label_kept(config, edits)?;
             }
+            check_first_pools(before, after)?;
             after.check_newer_rules(config, edits).map_err(refused)?;
         }
     }
@@ -65,4 +67,37 @@ pub(super) async fn run(
         return Err(Problem::invalid(faults.to_vec()).into());
     }
     Ok(rehearsal)
+}
+
+/// Refuses to put an empty pool before the one that serves a mesh service's calls. They would fail until the sidecars had moved.
+fn check_first_pools(before: &State, after: &Config) -> Answer<()> {
+    let has_workload = |pool: &String| {
+        let mut healthy = before
+            .mesh
+            .workloads
+            .values()
+            .filter(|it| it.state() == WorkloadState::Healthy && !it.drained);
+        healthy.any(|it| it.memberships(&before.config).any(|it| it.pool == pool))
+    };
+    for service in after.mesh_services.iter() {
+        let old =
+            before.config.mesh_services.get(&service.name).and_then(|it| it.spec.pools.first());
+        if let Some((old, new)) = old.zip(service.spec.pools.first())
+            && old != new
+            && service.spec.pools.contains(old)
+            && has_workload(old)
+            && !has_workload(new)
+        {
+            let detail = message!(
+                "mesh.first_pool_empty",
+                "calls to mesh service {service} would fail, because its new first pool {new} has no healthy workload; list that pool \
+                 after {old} and start a sidecar with --pool {new} first, or remove {old} from the service to rename it",
+                service = service.name,
+                old,
+                new
+            );
+            return Err(Failure::new(409, "not_able", "The pool has no workload", detail));
+        }
+    }
+    Ok(())
 }

@@ -149,7 +149,13 @@ impl Mesh {
         NodeReport {
             offline_callers: observed.offline_callers.keys().cloned().collect(),
             unknown: observed.unknown.list(),
-            other_cas: observed.other_cas.list(),
+            // A restore may have brought the CA since.
+            other_cas: observed
+                .other_cas
+                .list()
+                .into_iter()
+                .filter(|it| !self.has_ca(&it.1))
+                .collect(),
             occupied: observed.sidecars.values().flat_map(Connected::occupied).collect(),
             listening: observed.listening.clone(),
             error: observed.error.clone(),
@@ -165,6 +171,14 @@ impl Mesh {
                 Vec::new()
             },
         }
+    }
+
+    /// Whether the fingerprint of one of the mesh's CAs starts with these digits.
+    fn has_ca(&self, digits: &str) -> bool {
+        self.control_plane
+            .iter()
+            .filter_map(|it| it.ca_fingerprint())
+            .any(|it| it.starts_with(digits))
     }
 
     fn authorities(&self, config: &Config) -> Result<Authorities, String> {

@@ -320,15 +320,18 @@ impl Session<'_> {
         self.pending.is_stored = false;
         let (current, mut next) = (self.sidecar.received.borrow().clone(), self.pending.clone());
         next.keep_from(&current, since_epoch().as_secs());
-        if current == next {
+        if current != next {
+            (self.pending.index, next.index) = (index, index);
+            self.sidecar.received.send_replace(next.clone());
+        } else if self.sidecar.config_error.borrow().is_none() {
             return;
         }
-        (self.pending.index, next.index) = (index, index);
-        self.sidecar.received.send_replace(next.clone());
-        if let Err(error) = self.sidecar.state_dir.write(&next).await {
-            tracing::error!(
-                "{error:#}; a restart without the cluster would use an older configuration"
-            );
+        let error = self.sidecar.state_dir.write(&next).await.err();
+        let error = error.map(|it| {
+            format!("a restart without the cluster would use an older configuration: {it:#}")
+        });
+        if let (None, Some(error)) = (self.sidecar.config_error.replace(error.clone()), error) {
+            tracing::error!("{error}");
         }
     }
 

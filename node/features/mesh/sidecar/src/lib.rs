@@ -73,6 +73,8 @@ struct Sidecar {
     unsaved_identity: tokio::sync::Mutex<Option<StoredIdentity>>,
     /// Why that identity cannot be stored.
     save_error: RefCell<Option<String>>,
+    /// Why its latest configuration is not stored.
+    config_error: RefCell<Option<String>>,
 }
 
 impl Sidecar {
@@ -135,6 +137,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<()> {
         upgrade_error: RefCell::default(),
         unsaved_identity: tokio::sync::Mutex::default(),
         save_error: RefCell::default(),
+        config_error: RefCell::default(),
     };
     let proxy = Proxy::start(&sidecar, inherited.is_some())?;
     match inherited {
@@ -197,7 +200,10 @@ async fn follow(sidecar: &Sidecar, proxy: &Proxy) {
         let status = SidecarStatus {
             // A rotation must wait, or a restart would bring back a certificate from the old CA.
             ca_generation: status.ca_generation.filter(|_| save_error.is_none()),
-            health_reason: status.health_reason.or(save_error),
+            health_reason: status
+                .health_reason
+                .or(save_error)
+                .or_else(|| sidecar.config_error.borrow().clone()),
             upgrade_error: sidecar.upgrade_error.borrow().clone(),
             old_process_count: sidecar.old_processes.iter().filter_map(OldProcess::channel).count(),
             ..status

@@ -175,12 +175,11 @@ async fn handshake(
 ) -> io::Result<TlsStream<TcpStream>> {
     let start = LazyConfigAcceptor::new(Acceptor::default(), stream).await?;
     let mesh = &server.traffic.mesh;
-    if let Some(wanted) = start.client_hello().server_name().and_then(server_name::ca) {
-        let mut own = mesh.control_plane.iter().filter_map(|it| it.ca_fingerprint());
-        if !own.any(|it| it.starts_with(wanted)) {
-            let source = peer.ip().to_canonical();
-            mesh.observed().other_cas.see(source, (source, wanted.to_owned()));
-        }
+    if let Some(wanted) = start.client_hello().server_name().and_then(server_name::ca)
+        && !mesh.has_ca(wanted)
+    {
+        let source = peer.ip().to_canonical();
+        mesh.observed().other_cas.see(source, (source, wanted.to_owned()));
     }
     start.into_stream(Arc::clone(&server.tls)).await
 }

@@ -211,7 +211,10 @@ async fn the_rollback_of_new_tags_returns_to_the_old_instances_while_consul_is_d
     }
     pair.expect_problem("discovery_empty", Some("shop")).await?;
     pair.cluster.apply(&files[1]).await?;
-    pair.expect_members(&["d"]).await
+    pair.expect_members(&["d"]).await?;
+    files[1]["pools"][0]["spec"]["services"][0]["tags"] = json!(["unknown"]);
+    pair.cluster.apply(&files[1]).await?;
+    pair.expect_problem("discovery_empty", Some("may run another version")).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -321,7 +324,7 @@ async fn a_canary_needs_instances_of_its_own_that_consul_still_lists() -> Result
     };
     pair.cluster.wait_for_status("the old version to leave", LIMIT, is_unlisted).await?;
     let error = pair.ctl("rollout abort shop").await.err().context("it was aborted")?;
-    ensure!(format!("{error:#}").contains("no member is available"), "{error:#}");
+    ensure!(format!("{error:#}").contains("lists no healthy instance"), "{error:#}");
     Ok(())
 }
 

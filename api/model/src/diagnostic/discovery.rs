@@ -18,13 +18,17 @@ diagnoses! {
             };
 
         /// A source has no healthy instance of a pool's service. The pool keeps the last members, except for those in
-        /// maintenance.
-        Empty(Warning, "discovery_empty") { pool: String, name: String, nodes: Vec<String>, member_count: usize }
+        /// maintenance. With `is_from_earlier_entry`, they are those from before an edit of the service's tags, port or source.
+        Empty(Warning, "discovery_empty") { pool: String, name: String, nodes: Vec<String>, member_count: usize, is_from_earlier_entry: bool }
         about Subject::member(pool, name);
         says "pool {pool}: {nodes} found no healthy instance of {name}; {meanwhile}",
             nodes = some_of(nodes),
             meanwhile = match member_count {
                 0 => phrase!("check the name, the tags and the permissions"),
+                count if *is_from_earlier_entry => phrase!(
+                    "the pool still uses the members from before the last edit or rollback ({count} in all), which may run another version",
+                    count
+                ),
                 1 => phrase!("the last known address remains in use"),
                 count => phrase!("the last {count} known addresses remain in use", count),
             };

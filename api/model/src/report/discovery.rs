@@ -44,6 +44,9 @@ pub struct ServiceStatus {
     pub member_count: usize,
     /// Whether the source has responded without a healthy, usable instance. The members are then the last known ones.
     pub is_empty: bool,
+    /// Whether the members are still those from before an edit of the entry's tags, port or source.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_from_earlier_entry: bool,
     /// Number of healthy instances that cannot be used.
     pub ignored_count: usize,
     /// Why the first of them cannot be used, in English.

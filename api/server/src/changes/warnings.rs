@@ -18,6 +18,7 @@ use crate::scope;
 
 pub mod listeners;
 mod locations;
+pub(crate) mod mesh;
 mod nodes;
 pub(crate) mod reverts;
 pub(crate) mod sites;

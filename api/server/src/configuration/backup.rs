@@ -306,6 +306,7 @@ async fn restore(call: &Call) -> Answer {
     let starts_over = mesh::starts_over(&snapshot.state, &drafts, is_same_cluster);
     let (mesh_changes, mesh_note) =
         saved.map(|it| mesh::changes(&snapshot.state.mesh, it, starts_over)).unwrap_or_default();
+    let restores_workloads = starts_over && !mesh_changes.is_empty();
     let (mut notes, before) = (restored.notes, Arc::clone(&snapshot));
     notes.extend(mesh_note);
     let planned = heavy(call.body.len(), move || {
@@ -365,7 +366,9 @@ async fn restore(call: &Call) -> Answer {
     if let Some(index) = required {
         (done.written, done.index) = (true, done.index.max(index));
     }
-    let reports = outlook::observed(call, &before.state.config, call.flag("dry_run")?).await;
+    // The nodes know nothing yet of the workloads that are restored.
+    let predicts = call.flag("dry_run")? && !restores_workloads;
+    let reports = outlook::observed(call, &before.state.config, predicts).await;
     plan.warn(outlook::outages(&before.state.config, &done.state.config, &reports));
     plan.warn(warnings(&call.app, &done.state.config, &plan));
     let restored_sites: BTreeSet<_> = plan

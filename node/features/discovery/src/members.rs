@@ -231,12 +231,18 @@ impl Members {
         self.present.iter().chain(self.leaving.iter().map(|it| &it.0)).cloned().collect()
     }
 
-    pub(crate) fn status(&self, pool: &str, service: &str) -> ServiceStatus {
+    pub(crate) fn status(
+        &self,
+        pool: &str,
+        service: &str,
+        is_from_earlier_entry: bool,
+    ) -> ServiceStatus {
         ServiceStatus {
             pool: pool.to_owned(),
             service: service.to_owned(),
             member_count: self.present.len(),
             is_empty: self.is_empty,
+            is_from_earlier_entry,
             ignored_count: self.ignored.len(),
             error: self.ignored.first().map(|it| it.text.clone()),
             error_key: self.ignored.first().and_then(|it| it.key.clone()),
@@ -375,7 +381,7 @@ mod tests {
         let (mut members, _) = after(&service, &[BOTH]);
         unusable.instances.iter_mut().for_each(|it| it.port = None);
         members.update(&service, &unusable, Instant::now());
-        let status = members.status("", "");
+        let status = members.status("", "", false);
         assert_eq!((status.is_empty, status.member_count, status.ignored_count), (true, 2, 2));
     }
 
@@ -406,6 +412,9 @@ mod tests {
         service.instance_max_count = 1;
         let (members, names) = after(&service, &[&[("a2", 2, Ready)], BOTH]);
         assert_eq!(names, "a2");
-        assert_eq!(members.status("", "").error.unwrap(), "a1: instance_max_count is 1; raise it");
+        assert_eq!(
+            members.status("", "", false).error.unwrap(),
+            "a1: instance_max_count is 1; raise it"
+        );
     }
 }

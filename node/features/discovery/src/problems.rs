@@ -55,6 +55,7 @@ pub(crate) fn all(config: &Config, nodes: &[NodeReport]) -> Problems {
                     name: name.clone(),
                     nodes,
                     member_count,
+                    is_from_earlier_entry: empty().any(|it| it.1.is_from_earlier_entry),
                 }
                 .into(),
             );

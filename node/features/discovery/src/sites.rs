@@ -390,8 +390,11 @@ fn edits(config: &Config, name: &str, settings: &LabelSites, parts: &BTreeSet<Pa
     if domains.is_empty() || sources.is_empty() {
         // A site that was created again would lack what someone has added, such as authentication.
         if is_customized(config, name) {
-            let site = site.filter(|_| !parts.contains(&Part::Grace));
-            return site.and_then(|it| suspend_or_resume(it, settings)).into_iter().collect();
+            let has_grace = parts.contains(&Part::Grace);
+            return site
+                .and_then(|it| follow_source(it, settings, has_grace))
+                .into_iter()
+                .collect();
         }
         return site.map(delete).into_iter().chain(pool.map(delete)).collect();
     }
@@ -436,19 +439,25 @@ fn is_customized(config: &Config, name: &str) -> bool {
     is_site_edited || is_pool_edited
 }
 
-/// Disables a site without containers while its domains are not allowed, and enables it again when they are.
-fn suspend_or_resume(site: &Resource<SiteSpec>, settings: &LabelSites) -> Option<Edit> {
-    let is_allowed = allows(settings, &site.spec);
+/// Keeps a site without containers on the source's virtual servers. Disables it while its domains are not allowed, unless
+/// `has_grace`, and enables it again when they are.
+fn follow_source(
+    site: &Resource<SiteSpec>,
+    settings: &LabelSites,
+    has_grace: bool,
+) -> Option<Edit> {
     let mut draft = site.to_draft();
-    if is_allowed {
-        draft.labels.remove(SUSPENDED)?;
-    } else if site.spec.enabled {
+    draft.spec.virtual_servers.clone_from(&settings.virtual_servers);
+    draft.spec.acme.clone_from(&settings.acme);
+    if allows(settings, &site.spec) {
+        draft.spec.enabled |= draft.labels.remove(SUSPENDED).is_some();
+    } else if site.spec.enabled && !has_grace {
         draft.labels.insert(SUSPENDED.to_owned(), "true".to_owned());
-    } else {
-        return None;
+        draft.spec.enabled = false;
     }
-    draft.spec.enabled = is_allowed;
-    Some(Edit::put(AnyDraft::Site(draft), &site.uid).only_if(Precondition::Revision(site.revision)))
+    (!draft.is_as(site)).then(|| {
+        Edit::put(AnyDraft::Site(draft), &site.uid).only_if(Precondition::Revision(site.revision))
+    })
 }
 
 fn allows(settings: &LabelSites, site: &SiteSpec) -> bool {

@@ -423,7 +423,7 @@ impl Task {
             if let Some((status, members)) =
                 sources.get_mut(&entry.feed.0).zip(entry.members.as_ref())
             {
-                status.services.push(members.status(pool, key));
+                status.services.push(members.status(pool, key, entry.is_borrowed));
             }
         }
         let sources = sources.into_values().collect();

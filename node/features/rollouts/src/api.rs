@@ -224,16 +224,23 @@ async fn check_destination(call: &Call, action: RolloutAction) -> Answer<()> {
         _ => return Ok(()),
     };
     let nodes = reports(&call.app, &call.app.snapshot().state.config).await;
-    let is_out = |status: &NodeStatus| {
+    let mut statuses = nodes.iter().flat_map(|it| &it.status);
+    let lists_only_other = |status: &NodeStatus| {
         let is_unlisted = |name: &String| {
             let pool = snapshot.state.config.pools.get(name);
             pool.is_some_and(|it| is_abandoned(name, &it.spec, &status.discovery))
         };
         // A source that lists neither pool may have lost its data, which must not prevent an abort.
-        status.pool_outages.iter().any(|it| it.pool == *pool)
-            || is_unlisted(pool) && !canary.is_some_and(is_unlisted)
+        is_unlisted(pool) && !canary.is_some_and(is_unlisted)
     };
-    if !nodes.iter().flat_map(|it| &it.status).any(is_out) {
+    if statuses.clone().any(lists_only_other) {
+        return Err(conflict(message!(
+            "rollout.pool_unlisted",
+            "the discovery source of pool {pool} lists no healthy instance; register one first",
+            pool
+        )));
+    }
+    if !statuses.any(|it| it.pool_outages.iter().any(|it| it.pool == *pool)) {
         return Ok(());
     }
     let (resource, warning) = (

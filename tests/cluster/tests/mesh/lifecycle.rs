@@ -290,3 +290,24 @@ async fn renaming_the_pool_of_a_service_loses_no_request() -> Result<()> {
     }
     ensure_no_loss(load).await
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_plan_warns_if_it_renames_a_site_together_with_its_rule() -> Result<()> {
+    let shop = Shop::on_one_node().await?;
+    let with = |site: &str, from: &[&str]| {
+        let spec =
+            json!({ "domains": ["blog.test"], "virtual_servers": ["shop"], "pool": "orders" });
+        json!({
+            "sites": [{ "name": site, "labels": { "app": "blog" }, "spec": spec }],
+            "mesh_services": [{ "name": "orders", "spec": { "pools": ["orders"], "allow": [{ "from": from }] } }],
+        })
+    };
+    let prune = PlanOptions { prune: true, label: Some(("app".to_owned(), "blog".to_owned())) };
+    let both = ["site/blog", "site/news"];
+    for (before, after, warns) in [(&both[..1], &both[1..], true), (&both[..], &both[..], false)] {
+        shop.cluster.apply(&with("blog", before)).await?;
+        let planned = json!(shop.cluster.client().plan(&with("news", after), &prune).await?);
+        ensure!(planned.to_string().contains("mesh_site_renamed") == warns, "{planned}");
+    }
+    Ok(())
+}

@@ -260,6 +260,22 @@ fn a_site_that_was_rolled_out_does_not_ask_for_its_former_service() {
 }
 
 #[test]
+fn a_site_without_containers_follows_the_virtual_servers_of_its_source() {
+    let (config, _) = apply(&config(), &["a shop www.test"], true);
+    let mut document = json!(config.sites.get("shop").unwrap().to_draft());
+    document["spec"]["pool"] = "own".into();
+    let server = json!({ "protocol": "http", "addresses": ["0.0.0.0"], "ports": [8080], "sites_only": true });
+    let config = with(&config, Kind::VirtualServer, json!({ "name": "alt", "spec": server }));
+    let mut config = with(&config, Kind::Site, document);
+    for (server, is_over) in [("alt", false), ("http", true)] {
+        let mut moved = source("a", "*.test");
+        moved["spec"]["sites"]["virtual_servers"] = json!([server]);
+        (config, _) = apply(&with(&config, Kind::DiscoverySource, moved), &[], is_over);
+        assert_eq!(config.sites.get("shop").unwrap().spec.virtual_servers, [server]);
+    }
+}
+
+#[test]
 fn a_source_that_loses_its_sites_setting_deletes_nothing() {
     let (config, _) = apply(&config(), &["a shop shop.test"], false);
     let plain = json!({ "name": "a", "spec": { "type": "docker", "url": "unix:///run/d.sock" } });

@@ -119,16 +119,12 @@ async fn dead(
             && state.mesh.workloads.get(id).is_some_and(|it| it.state().is_running())
     };
     silent_since.retain(|id, _| is_silent(id));
-    // By pool: its connected and its silent members.
-    let mut counts = BTreeMap::<_, [usize; 2]>::new();
+    let counts = member_counts(state, is_silent);
     let mut probes = Vec::new();
     let taken = connected.iter().filter_map(|id| state.mesh.workloads.get(id));
     let taken: BTreeSet<_> =
         taken.filter_map(|it| Some((&it.service, it.registration.address?))).collect();
     for (id, workload) in &state.mesh.workloads {
-        if workload.state() == WorkloadState::Healthy {
-            counts.entry(&workload.registration.pool).or_default()[usize::from(is_silent(id))] += 1;
-        }
         if is_silent(id) {
             let silence = silent_since.entry(id.clone()).or_insert_with(Instant::now).elapsed();
             let is_replaced = workload.registration.address.is_some_and(|it| {
@@ -149,7 +145,7 @@ async fn dead(
     let changed = probed.into_iter().filter_map(|(id, workload, silence, probe)| {
         let stored = &workload.registration;
         let is_dead =
-            is_dead(probe, silence, counts.get(&stored.pool).copied().unwrap_or_default());
+            counts_for(state, workload, &counts).into_iter().all(|it| is_dead(probe, silence, it));
         let fault = match probe {
             Probe::Closed => Some(WorkloadFault::Crashed),
             Probe::Expired => Some(WorkloadFault::Expired),
@@ -170,6 +166,37 @@ async fn dead(
             .then(|| (id.clone(), Registration { state, fault, ..stored.clone() }))
     });
     changed.collect()
+}
+
+/// By pool: the connected and the silent workloads that take its calls. A replica is no substitute for a primary.
+fn member_counts(
+    state: &State,
+    is_silent: impl Fn(&String) -> bool,
+) -> BTreeMap<&String, [usize; 2]> {
+    let mut counts = BTreeMap::<_, [usize; 2]>::new();
+    let serving = state
+        .mesh
+        .workloads
+        .iter()
+        .filter(|(_, it)| it.state() == WorkloadState::Healthy && !it.drained);
+    for (id, workload) in serving {
+        for membership in workload.memberships(&state.config) {
+            counts.entry(membership.pool).or_default()[usize::from(is_silent(id))] += 1;
+        }
+    }
+    counts
+}
+
+/// The counts of each pool that `workload` serves, or else those of its own pool.
+fn counts_for(
+    state: &State,
+    workload: &Workload,
+    counts: &BTreeMap<&String, [usize; 2]>,
+) -> Vec<[usize; 2]> {
+    let of =
+        |pool: Option<&String>| pool.and_then(|it| counts.get(it)).copied().unwrap_or_default();
+    let served: Vec<_> = workload.memberships(&state.config).map(|it| of(Some(it.pool))).collect();
+    if served.is_empty() { vec![of(workload.registration.pool.as_ref())] } else { served }
 }
 
 fn is_dead(probe: Probe, silence: Duration, [connected_count, silent_count]: [usize; 2]) -> bool {
@@ -221,7 +248,31 @@ fn clean_up(state: &State, now_ms: u64) -> Option<MeshChange> {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
+
+    #[test]
+    fn an_unreachable_primary_stays_although_its_replica_is_connected() {
+        let workload = |name: &str, failing_pools: &[&str]| {
+            let registration = json!({
+                "session": 1, "state": "healthy", "pool": "db", "certificate_expires_s": 0, "failing_pools": failing_pools,
+            });
+            json!({
+                "name": name, "service": "db", "credential": { "token": "" }, "registration": registration, "drained": false,
+                "since_ms": 0,
+            })
+        };
+        for (failing_pools, expected) in [(&["db"][..], [0, 1]), (&[], [1, 1])] {
+            let workloads = json!({ "a": workload("a", &[]), "b": workload("b", failing_pools) });
+            let state = State {
+                mesh: serde_json::from_value(json!({ "workloads": workloads })).unwrap(),
+                ..State::default()
+            };
+            let counts = member_counts(&state, |id| id == "a");
+            assert_eq!(counts_for(&state, &state.mesh.workloads["a"], &counts), [expected]);
+        }
+    }
 
     #[test]
     fn unreachable_workloads_stay_while_most_of_their_pool_is_silent() {

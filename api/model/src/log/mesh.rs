@@ -407,6 +407,12 @@ impl MeshRegistry {
             Some((_, other)) if other.state().is_running() || other.is_new() => {
                 workload.name = suffixed(&workload.name, id);
             }
+            // A revocation that is repeated after a restore must reach the backup's workload, and not its replacement.
+            Some((_, other))
+                if other.registration.is_restored && other.state() != WorkloadState::Revoked =>
+            {
+                workload.name = suffixed(&workload.name, id);
+            }
             // A machine that is reinstalled, or enrolled again after a revocation, keeps its name.
             Some((other_id, other)) => {
                 Arc::make_mut(other).name = suffixed(&workload.name, other_id);

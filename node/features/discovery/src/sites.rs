@@ -98,7 +98,12 @@ pub(crate) fn plan(
         if is_served_by_other_site(config, claim, source, settings) {
             continue;
         }
-        let is_shared = services.get(&*claim.service).is_none_or(|it| it.settings == settings);
+        // An edit of one source must not take its containers from a site that it already shares.
+        let is_member = || parts(config, &claim.service).any(|it| it.source() == Some(source));
+        let is_shared = services.get(&*claim.service).is_none_or(|it| {
+            it.settings == settings
+                || is_member() && it.settings.domains.iter().any(|it| covers(it, &claim.domain))
+        });
         let owner = owners.get(&claim.domain).filter(|it| **it != &claim.service);
         let why = refusal(config, claim, settings, is_shared)
             .or_else(|| bypass(config, &claim.service, source))
@@ -439,8 +444,8 @@ fn is_customized(config: &Config, name: &str) -> bool {
     is_site_edited || is_pool_edited
 }
 
-/// Keeps a site without containers on the source's virtual servers. Disables it while its domains are not allowed, unless
-/// `has_grace`, and enables it again when they are.
+/// Keeps a site without containers on the source's virtual servers. Unless `has_grace`, it loses the domains that are not
+/// allowed, and is disabled while none is.
 fn follow_source(
     site: &Resource<SiteSpec>,
     settings: &LabelSites,
@@ -449,7 +454,11 @@ fn follow_source(
     let mut draft = site.to_draft();
     draft.spec.virtual_servers.clone_from(&settings.virtual_servers);
     draft.spec.acme.clone_from(&settings.acme);
-    if allows(settings, &site.spec) {
+    let is_allowed = |domain: &String| settings.domains.iter().any(|it| covers(it, domain));
+    if !has_grace && site.spec.domains.iter().any(is_allowed) {
+        draft.spec.domains.retain(is_allowed);
+    }
+    if allows(settings, &draft.spec) {
         draft.spec.enabled |= draft.labels.remove(SUSPENDED).is_some();
     } else if site.spec.enabled && !has_grace {
         draft.labels.insert(SUSPENDED.to_owned(), "true".to_owned());

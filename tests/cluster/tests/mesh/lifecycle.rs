@@ -242,7 +242,7 @@ async fn a_drain_that_misses_the_sidecar_at_its_address_fails() -> Result<()> {
     twin.resume()?;
     wait_for("the drain to name the other workload", LIMIT, async || {
         let drained = shop.cluster.ctl().run(["mesh", "drain", "db", "db-1", "--force"]).await;
-        drained.is_err_and(|it| format!("{it:#}").contains("now runs as db-1-"))
+        drained.is_err_and(|it| format!("{it:#}").contains("now runs at its address"))
     })
     .await
 }

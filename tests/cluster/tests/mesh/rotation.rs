@@ -259,3 +259,29 @@ async fn the_former_entry_of_a_sidecar_that_enrolled_again_does_not_hold_up_a_ro
     ensure!(former.health_reason.is_none(), "{former:?}");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_rotation_waits_for_a_caller_that_was_drained_on_its_machine() -> Result<()> {
+    let mut db = Database::start().await?;
+    let mut session = Session::open(db.address).await?;
+    let mut drain = Command::new(ballast_test_support::programs::find("ballastd")?);
+    drain.args(["sidecar-drain", "--state-dir"]).arg(db.caller.host().dir()?.join("sidecar"));
+    process::run(drain, LIMIT).await?;
+    wait_for("it to be offline", LIMIT, async || {
+        let workloads = db.cluster.client().mesh_status().await.unwrap_or_default().workloads;
+        workloads.iter().any(|it| it.state == WorkloadState::Offline)
+    })
+    .await?;
+    db.caller.signal(rustix::process::Signal::STOP)?;
+    db.cluster.client().rotate_mesh_ca(&MeshCaRequest::default()).await?;
+    wait_for("only the caller to be behind", LIMIT, async || {
+        let rotation = db.cluster.client().mesh_status().await.unwrap_or_default().ca_rotation;
+        rotation.is_some_and(|it| {
+            it.step == MeshCaStep::Distributing && it.waiting_workloads == ["web/web-1"]
+        })
+    })
+    .await?;
+    db.caller.signal(rustix::process::Signal::CONT)?;
+    wait_for_step(&db.cluster, MeshCaStep::Switched).await?;
+    session.query().await
+}

@@ -195,6 +195,22 @@ fn a_new_workload_takes_the_name_of_a_stopped_one_but_not_of_a_running_one() {
 }
 
 #[test]
+fn a_workload_of_a_backup_keeps_its_name_from_its_replacement() {
+    let mut state = shop();
+    let token = add_token(&mut state, false);
+    enroll(&mut state, "a", &token, 1).unwrap();
+    register(&mut state, "a", 1, WorkloadState::Offline, "orders");
+    Arc::make_mut(&mut state.mesh).mark_restored(1, 60);
+    let (service, name, credential) =
+        ("orders".to_owned(), "a".to_owned(), Credential::Certificate);
+    let readmission =
+        MeshChange::Enroll { id: "new".to_owned(), service, name, credential, drained: false };
+    state.change_mesh(&readmission, 2).unwrap();
+    revoke(&mut state, "a");
+    assert_eq!(state.mesh.revoked().collect::<Vec<_>>(), ["a"]);
+}
+
+#[test]
 fn a_revocation_outlasts_the_longest_certificate() {
     let mut state = shop();
     enroll(&mut state, "a", &Credential::Pod("uid".to_owned()), 1).unwrap();

@@ -53,12 +53,17 @@ async fn reconcile(app: &App, before: &Round) -> Round {
     let is_read = |name: &String| {
         reports.iter().all(|node| node.iter().any(|it| it.name == *name && it.is_connected))
     };
+    // The rollback of a source's change could not bring back a site that was deleted because of it.
+    let is_unconfirmed = |name: &String| {
+        let mut touched = snapshot.state.cluster.provisional.iter().flat_map(|it| it.touched());
+        touched.any(|it| it.kind == ballast_model::Kind::DiscoverySource && it.name == *name)
+    };
     let (now, mut unclaimed) = (Instant::now(), BTreeMap::new());
     let claims = claims(reports.iter().flatten());
     let contested = contested(config, &claims, &before.contested);
     let plan = plan(config, (&claims, &contested), |(service, part), delay_s| {
         let sources = config.pools.get(service).into_iter().flat_map(|it| &it.spec.services);
-        if !sources.map(|it| &it.source).all(is_read) {
+        if !sources.map(|it| &it.source).all(|it| is_read(it) && !is_unconfirmed(it)) {
             return false;
         }
         let key = (service.to_owned(), part.clone());

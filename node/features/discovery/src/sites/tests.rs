@@ -276,6 +276,35 @@ fn a_site_without_containers_follows_the_virtual_servers_of_its_source() {
 }
 
 #[test]
+fn a_site_without_containers_keeps_the_domains_that_are_still_allowed() {
+    let (config, _) = apply(&config(), &["a shop www.test", "a shop www.c.test"], true);
+    let mut document = json!(config.sites.get("shop").unwrap().to_draft());
+    document["spec"]["pool"] = "own".into();
+    let config =
+        with(&with(&config, Kind::Site, document), Kind::DiscoverySource, source("a", "*.c.test"));
+    let (config, _) = apply(&config, &[], true);
+    assert_eq!(
+        (&*domains(&config, "shop"), config.sites.get("shop").unwrap().spec.enabled),
+        ("www.c.test", true)
+    );
+}
+
+#[test]
+fn a_source_stays_in_a_shared_site_when_it_allows_another_domain() {
+    let claims = ["a shop www.test", "b shop www.test"];
+    let (config, _) = apply(&config(), &claims, true);
+    let mut wider = source("b", "*.test");
+    wider["spec"]["sites"]["domains"] = json!(["*.test", "*.other"]);
+    let config = with(&config, Kind::DiscoverySource, wider);
+    let (config, refusals) = apply(&config, &[claims[0], claims[1], "b shop www.other"], true);
+    assert_eq!(refusals, ["discovery.name_taken"]);
+    assert_eq!(
+        (&*domains(&config, "shop"), config.pools.get("shop").unwrap().spec.services.len()),
+        ("www.test", 2)
+    );
+}
+
+#[test]
 fn a_source_that_loses_its_sites_setting_deletes_nothing() {
     let (config, _) = apply(&config(), &["a shop shop.test"], false);
     let plain = json!({ "name": "a", "spec": { "type": "docker", "url": "unix:///run/d.sock" } });

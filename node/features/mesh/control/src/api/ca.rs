@@ -245,15 +245,21 @@ pub(super) fn rotation(
         .filter(|(_, it)| it.as_ref().is_none_or(|it| it.ca_generation != generation));
     let waiting_nodes: Vec<_> = nodes.map(|(node, _)| node.name.clone()).collect();
     // A sidecar that has lost the cluster keeps making calls until its certificate expires. A drain says that it is gone.
-    let may_run = |it: &Workload| {
+    let all_reports = || reports.iter().flat_map(|(_, report)| report);
+    // After `sidecar-drain`, a workload is offline although its application still makes calls.
+    let seen =
+        all_reports().flat_map(|it| it.sidecars.iter().map(|it| &it.0).chain(&it.offline_callers));
+    let seen: BTreeSet<_> = seen.collect();
+    let may_run = |id: &String, it: &Workload| {
         it.state().is_running()
+            || it.state() == WorkloadState::Offline && seen.contains(id)
             || it.state() == WorkloadState::Offline
                 && it.registration.fault == Some(WorkloadFault::Unreachable)
                 && it.registration.certificate_expires_s > now_ms() / 1_000
                 && !it.drained
     };
-    let waiting_workloads = workloads(&|_, it| may_run(it) && is_behind(it));
-    let sidecars = reports.iter().flat_map(|(_, report)| report).flat_map(|it| &it.sidecars);
+    let waiting_workloads = workloads(&|id, it| may_run(id, it) && is_behind(it));
+    let sidecars = all_reports().flat_map(|it| &it.sidecars);
     let pinned: BTreeSet<_> = sidecars
         .filter(|it| it.1.pinned_ca.as_ref().is_some_and(|it| *it != new))
         .map(|it| &it.0)
@@ -277,7 +283,7 @@ pub(super) fn rotation(
         stopped_workloads: workloads(&|id, it| {
             it.state() == WorkloadState::Offline
                 && state.mesh.successor(id, it).is_none()
-                && !may_run(it)
+                && !may_run(id, it)
                 && !matches!(it.credential, Credential::Pod(_))
                 && (is_behind(it) || !authorities.has_switched())
         }),

@@ -37,7 +37,7 @@ fn check_successor(state: &State, workload: &Workload) -> Answer<()> {
     };
     let detail = message!(
         "mesh.workload_replaced",
-        "the change is stored, but {name} had already stopped; its sidecar now runs as {other}, so repeat the command for that workload",
+        "the change is stored, but {name} had already stopped; {other} now runs at its address, so repeat the command if you meant that workload",
         name = workload.name,
         other = other.name
     );

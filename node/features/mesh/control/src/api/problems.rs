@@ -8,7 +8,9 @@ use ballast_api::context::feature::Problems;
 use ballast_clock::now_ms;
 use ballast_mesh::WINDOW_S;
 use ballast_model::diagnostic::MeshProblem;
-use ballast_model::mesh::{MeshServiceStatus, MeshStatus, Workload, WorkloadState, WorkloadStatus};
+use ballast_model::mesh::{
+    MeshServiceStatus, MeshStatus, Workload, WorkloadFault, WorkloadState, WorkloadStatus,
+};
 use ballast_model::spec::mesh_service::is_ingress;
 use ballast_model::status::NodeReport;
 use ballast_model::{
@@ -159,8 +161,15 @@ fn outages(state: &State, status: &MeshStatus) -> Vec<MeshProblem> {
     let config = &state.config;
     let running: BTreeSet<_> =
         status.services.iter().filter(|it| it.running_count > 0).map(|it| &it.name).collect();
+    // Callers may reach a member that the cluster cannot. If they do not, their errors are reported below.
+    let unreachable = state.mesh.workloads.values().filter(|it| {
+        it.state() == WorkloadState::Healthy
+            && !it.drained
+            && it.registration.fault == Some(WorkloadFault::Unreachable)
+    });
+    let members = serving(state, status).chain(unreachable);
     let served: BTreeSet<_> =
-        serving(state, status).flat_map(|it| it.memberships(config)).map(|it| it.pool).collect();
+        members.flat_map(|it| it.memberships(config)).map(|it| it.pool).collect();
     let called: BTreeSet<_> =
         status.edges.iter().filter(|it| running.contains(&it.from)).map(|it| &it.to).collect();
     let (mut problems, mut explained) = (Vec::new(), BTreeSet::new());

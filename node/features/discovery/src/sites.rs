@@ -134,6 +134,14 @@ pub(crate) fn plan(
         };
         let delay_s = |part: &Part| if is_awaited(part) { 0 } else { settings.delete_after_s };
         claimed.extend(unclaimed.into_iter().filter(|it| !is_over((name, it), delay_s(it))));
+        // After a rollout to another pool, the labels no longer describe the site's containers, so its domains stay as they are.
+        if let Some(site) = config.sites.get(name).filter(|it| it.spec.pool != name) {
+            let own = &site.spec.domains;
+            claimed.retain(|it| it.domain().is_none_or(|it| own.contains(it)));
+            let allowed =
+                own.iter().filter(|domain| settings.domains.iter().any(|it| covers(it, domain)));
+            claimed.extend(allowed.cloned().map(Part::Domain));
+        }
         // The containers of a site that was rolled out to another service left long ago, so it needs a delay of its own.
         let is_revoked = config.sites.get(name).is_some_and(|it| !allows(settings, &it.spec));
         if is_revoked && !is_over((name, &Part::Grace), settings.delete_after_s) {

@@ -255,8 +255,10 @@ fn a_site_that_was_rolled_out_does_not_ask_for_its_former_service() {
     let (config, _) = apply(&config(), &["a shop www.test"], true);
     let mut document = json!(config.sites.get("shop").unwrap().to_draft());
     document["spec"]["pool"] = "own".into();
-    let (_, refusals) = apply(&with(&config, Kind::Site, document), &["a renamed www.test"], true);
+    let config = with(&config, Kind::Site, document);
+    let (_, refusals) = apply(&config, &["a renamed www.test"], true);
     assert_eq!(refusals, ["discovery.domain_of_label_site"]);
+    assert_eq!(domains(&apply(&config, &["a shop other.test"], true).0, "shop"), "www.test");
 }
 
 #[test]

@@ -89,6 +89,8 @@ async fn check(app: &App, change: &ProvisionalChange) {
         judge(&measured, change.confirm_within_ms / 1_000, obstacle),
         dead_pool,
     ) {
+        // A few more requests to a quiet site may show that it is broken.
+        (Ok(()), _) if !is_last && measured.iter().any(|it| it.1.has_only_failed()) => return,
         (Ok(()), _) => (confirm, format!("the traffic stayed healthy after change {index}")),
         (Err(failed), Some(pool)) if is_last && is_harmless(&failed) => (
             confirm,
@@ -296,6 +298,21 @@ mod tests {
         let periods = Periods { before, after, duration_s: 60, is_narrowed: false };
         let stable = judge(&[(site, periods)], 120, None).unwrap_err().comparison.stable;
         assert_eq!((stable.request_count, stable.client_error_count), (2, 0));
+    }
+
+    #[test]
+    fn one_failure_of_a_quiet_site_delays_the_confirmation() {
+        for (before, after, delays) in [
+            ([9, 0, 0], [0, 1, 0], true),
+            ([9, 0, 0], [0; 3], false),
+            ([0, 9, 0], [0, 1, 0], false),
+        ] {
+            let (before, after) = (minute(before), minute(after));
+            assert_eq!(
+                Periods { before, after, duration_s: 60, is_narrowed: false }.has_only_failed(),
+                delays
+            );
+        }
     }
 
     #[test]

@@ -71,6 +71,14 @@ impl Periods {
         Sample { stable: self.before.counts, ..self.sample() }
     }
 
+    /// Whether most requests succeeded before the change, and all since have failed, however few they are.
+    pub(crate) fn has_only_failed(&self) -> bool {
+        let Self { before, after, .. } = self;
+        before.success_count > before.counts.request_count / 2
+            && after.counts.request_count > 0
+            && after.success_count == 0
+    }
+
     /// Whether clearly fewer requests succeed than before. Clients that are refused or cut off cause no errors.
     pub(crate) fn has_collapsed(&self) -> bool {
         let rate = self.before.success_count as f64 / self.before.sampled_s.max(1) as f64;

@@ -16,6 +16,8 @@ use crate::base::failure::{Answer, Failure};
 
 /// The label that names a resource's controller.
 pub const LABEL: &str = "ballast.lb/controller";
+/// Marks a site from labels that was disabled because its domains are not allowed. It is enabled again when they are.
+pub const SUSPENDED: &str = "ballast.lb/suspended";
 
 fn owner(config: &Config, kind: Kind, name: &str) -> Option<String> {
     config.resource(kind, name)?.labels().get(LABEL).cloned()

@@ -279,6 +279,7 @@ async fn restore(call: &Call) -> Answer {
     let rules = account_rules::decide(&backup, &choice, snapshot.state.cluster.second_factor_role);
     let is_whole = choice.only.is_empty();
     let is_same_cluster = backup.cluster_uid == snapshot.state.cluster.uid;
+    let running_services = mesh::running_services(&backup);
     // Workloads may have enrolled after a backup that has none.
     let saved = mesh::take(&mut backup)?.filter(|it| !it.is_empty() || !is_same_cluster);
     let (keys, now) = (call.app.store.keys().clone(), Arc::clone(&snapshot));
@@ -304,6 +305,9 @@ async fn restore(call: &Call) -> Answer {
         drafts.push(draft);
     }
     let starts_over = mesh::starts_over(&snapshot.state, &drafts, is_same_cluster);
+    if starts_over && !is_same_cluster {
+        mesh::check_complete(&running_services, &drafts)?;
+    }
     let (mesh_changes, mesh_note) =
         saved.map(|it| mesh::changes(&snapshot.state.mesh, it, starts_over)).unwrap_or_default();
     let restores_workloads = starts_over && !mesh_changes.is_empty();

@@ -4,7 +4,7 @@ use ballast_model::resource::Labels;
 use ballast_model::spec::discovery_source::CONTROLLER;
 use ballast_model::{AnyResource, Config, FieldErrors, Kind, PoolService, message};
 
-use crate::base::controlled::LABEL;
+use crate::base::controlled::{LABEL, SUSPENDED};
 
 /// Refuses a service that has a site from labels, or that such a site was rolled out to. The new pool would bypass that site's
 /// protections, and protecting the new pool would get the site withdrawn.
@@ -17,7 +17,11 @@ pub(super) fn check_services(
     if config.discovery_sources.is_empty() {
         return;
     }
-    let is_from_labels = |labels: &Labels| labels.get(LABEL).is_some_and(|it| it == CONTROLLER);
+    // A scoped account can set the controller's label too, but only together with its own.
+    let is_from_labels = |labels: &Labels| {
+        labels.get(LABEL).is_some_and(|it| it == CONTROLLER)
+            && labels.keys().all(|it| it == LABEL || it == SUSPENDED)
+    };
     let sites = || config.sites.iter().filter(|it| is_from_labels(&it.labels));
     let canaries = sites().flat_map(|it| &it.spec.rollout).filter(|it| it.state.is_active());
     let used = sites().map(|it| &it.spec.pool).chain(canaries.map(|it| &it.settings.pool));
@@ -81,6 +85,10 @@ mod tests {
             pool("docs2", "next"),
             pool("copy", "next"),
             pool("blog", "blog"),
+            (
+                Kind::Pool,
+                json!({ "name": "fake", "labels": { LABEL: CONTROLLER, "team": "x" }, "spec": pool("", "blog").1["spec"] }),
+            ),
             (
                 Kind::Site,
                 json!({ "name": "team", "spec": { "domains": ["team.test"], "virtual_servers": ["http"], "pool": "copy" } }),

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ballast_api::base::controlled::LABEL;
+use ballast_api::base::controlled::{LABEL, SUSPENDED};
 use ballast_api::base::crypto::random_id;
 use ballast_model::discovery::{DiscoveryStatus, SiteClaim};
 use ballast_model::resource::Labels;
@@ -19,9 +19,6 @@ use ballast_model::{
 pub(crate) mod managed;
 pub(crate) mod task;
 pub(crate) mod warnings;
-
-/// Marks a site that was disabled because its domains are not allowed. It is enabled again when they are.
-const SUSPENDED: &str = "ballast.lb/suspended";
 
 /// What the labels ask for, each with the name of its source.
 pub(crate) type Claims = BTreeSet<(SiteClaim, String)>;

@@ -316,6 +316,22 @@ mod tests {
     }
 
     #[test]
+    fn a_quiet_site_that_has_lost_its_domain_fails_the_check() {
+        for is_narrowed in [true, false] {
+            let periods = Periods {
+                before: minute([8, 0, 0]),
+                after: minute([0; 3]),
+                duration_s: 60,
+                is_narrowed,
+            };
+            assert_eq!(
+                (periods.has_collapsed(), periods.has_only_failed()),
+                (is_narrowed, is_narrowed)
+            );
+        }
+    }
+
+    #[test]
     fn cache_hits_alone_confirm_nothing() {
         for (cached_count, expected) in [(5_000, Some(CheckFailure::Inconclusive)), (4_900, None)] {
             let site = ResourceRef { kind: Kind::Site, name: "shop".to_owned() };

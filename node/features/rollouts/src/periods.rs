@@ -26,6 +26,8 @@ const AFTER_MAX_S: u64 = 60 * 60;
 const BEFORE_MIN_COUNT: u64 = 100;
 /// With fewer expected successes, a drop in the traffic may be chance.
 const EXPECTED_MIN_COUNT: f64 = 30.0;
+/// With this many expected successes, having none is chance in less than 1% of the checks.
+const SILENT_MIN_COUNT: f64 = 5.0;
 /// The share of the successes that must remain after a change has taken away a domain, an address or a port.
 const NARROWED_MIN_SHARE: f64 = 0.9;
 /// On a quiet site, this many requests show a change from mostly successes to none.
@@ -71,11 +73,12 @@ impl Periods {
         Sample { stable: self.before.counts, ..self.sample() }
     }
 
-    /// Whether most requests succeeded before the change, and all since have failed, however few they are.
+    /// Whether most requests succeeded before the change, and all since have failed, however few they are. The requests for a
+    /// domain or port that was taken away are not counted.
     pub(crate) fn has_only_failed(&self) -> bool {
         let Self { before, after, .. } = self;
         before.success_count > before.counts.request_count / 2
-            && after.counts.request_count > 0
+            && (after.counts.request_count > 0 || self.is_narrowed)
             && after.success_count == 0
     }
 
@@ -99,6 +102,7 @@ impl Periods {
             && after.counts.request_count as f64 >= EXPECTED_MIN_COUNT
             && after.success_count < after.counts.request_count / 2;
         expected >= EXPECTED_MIN_COUNT && (after.success_count as f64) < least
+            || self.is_narrowed && expected >= SILENT_MIN_COUNT && after.success_count == 0
             || is_new_and_refusing
             || has_stopped(|it| it.success_count)
             || has_stopped(|it| it.success_count.saturating_sub(it.counts.redirect_count))

@@ -242,7 +242,7 @@ async fn a_drain_that_misses_the_sidecar_at_its_address_fails() -> Result<()> {
     twin.resume()?;
     wait_for("the drain to name the other workload", LIMIT, async || {
         let drained = shop.cluster.ctl().run(["mesh", "drain", "db", "db-1", "--force"]).await;
-        drained.is_err_and(|it| format!("{it:#}").contains("now runs at its address"))
+        drained.is_err_and(|it| format!("{it:#}").contains("may now run db-1-"))
     })
     .await
 }
@@ -309,5 +309,27 @@ async fn a_plan_warns_if_it_renames_a_site_together_with_its_rule() -> Result<()
         let planned = json!(shop.cluster.client().plan(&with("news", after), &prune).await?);
         ensure!(planned.to_string().contains("mesh_site_renamed") == warns, "{planned}");
     }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_revocation_that_misses_a_caller_of_the_same_name_fails() -> Result<()> {
+    let mut shop = Shop::on_one_node().await?;
+    let mut twin =
+        Sidecar::prepare(&shop.cluster, &shop.lab.host("web-3", 28)?, "web", None).await?;
+    twin.set_name("web-2");
+    twin.resume()?;
+    wait_for("it to register", LIMIT, async || {
+        let workloads = shop.cluster.client().mesh_status().await.unwrap_or_default().workloads;
+        workloads.iter().any(|it| it.name.starts_with("web-2-") && it.state.is_running())
+    })
+    .await?;
+    shop.web[1].sigterm(LIMIT).await?;
+    shop.web[1].wait_for_state(&shop.cluster, WorkloadState::Offline).await?;
+    let revoked = shop.cluster.client().revoke_workload("web", "web-2").await;
+    ensure!(
+        revoked.as_ref().is_err_and(|it| it.code() == Some("workload_replaced")),
+        "{revoked:?}"
+    );
     Ok(())
 }

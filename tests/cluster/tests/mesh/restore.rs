@@ -61,6 +61,11 @@ async fn workloads_and_revocations_survive_a_restore_into_a_new_cluster() -> Res
 
     let printed = restore(&shop, &older, &["--only", "pools"]).await?;
     ensure!(!printed.contains("mesh workloads"), "they come only with their service: {printed}");
+    let part = restore(&shop, &older, &["--only", "meshes", "--only", "mesh-services/web"]).await;
+    ensure!(
+        part.as_ref().is_err_and(|it| format!("{it:#}").contains("all mesh services")),
+        "{part:?}"
+    );
     // The second restore must bring the revocation, although the cluster has workloads by then.
     for command in [&older, &newer] {
         restore(&shop, command, &["--wait"]).await?;

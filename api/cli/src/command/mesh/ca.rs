@@ -172,7 +172,7 @@ fn render(status: &MeshStatus) -> String {
         if rotation.step == MeshCaStep::Switched {
             lines.extend([
                 String::new(),
-                "The old CA is trusted until you run: ballastctl mesh ca finish".to_owned(),
+                "Take a new backup now. The old CA is trusted until you run: ballastctl mesh ca finish".to_owned(),
             ]);
         }
     }

@@ -7,7 +7,7 @@ use ballast_model::mesh::{MeshChange, MeshRegistry, WorkloadState};
 use ballast_model::{AnyDraft, Kind, Message, State, message};
 
 use super::unusable;
-use crate::base::failure::Answer;
+use crate::base::failure::{Answer, Failure};
 
 /// Whether the registry takes the backup's workloads. Otherwise its own are newer, and it only takes the revocations.
 pub(super) fn starts_over(state: &State, drafts: &[AnyDraft], is_same_cluster: bool) -> bool {
@@ -21,6 +21,27 @@ pub(super) fn starts_over(state: &State, drafts: &[AnyDraft], is_same_cluster: b
     };
     let is_unused = state.mesh.workloads.is_empty() && state.mesh.restored.is_none();
     state.mesh.is_empty() || !is_same_cluster && (is_unused || drafts.iter().any(replaces_ca))
+}
+
+/// The services that had running workloads when the backup was taken.
+pub(super) fn running_services(backup: &Backup) -> BTreeSet<String> {
+    let running = backup.mesh.workloads.values().filter(|it| it.state().is_running());
+    running.map(|it| it.service.clone()).collect()
+}
+
+/// Refuses to give a new cluster only some of the `running` services. Their sidecars would lose the services that they call,
+/// and a later restore would not bring the other workloads or their drains.
+pub(super) fn check_complete(running: &BTreeSet<String>, drafts: &[AnyDraft]) -> Answer<()> {
+    let services = drafts.iter().filter(|it| it.kind() == Kind::MeshService);
+    let selected: BTreeSet<_> = services.map(AnyDraft::name).collect();
+    let missing = running.iter().find(|it| !selected.contains(it.as_str()));
+    let Some(service) = missing.filter(|_| !selected.is_empty()) else { return Ok(()) };
+    let detail = message!(
+        "restore.mesh_incomplete",
+        "a new cluster needs all mesh services in one restore, or calls between sidecars would fail; select {service} and the others too",
+        service
+    );
+    Err(Failure::new(409, "not_able", "Restore incomplete", detail))
 }
 
 /// The backup's workloads and tokens, without those of services that were not selected. Clients select resources before

@@ -73,7 +73,7 @@ pub(super) async fn run(sidecar: &Sidecar) -> anyhow::Error {
                 }
                 // One that has a certificate keeps serving, and the cluster may yet be restored from a backup.
                 Some(Refusal::Invalid) => must_enroll = false,
-                Some(Refusal::Unknown) => must_enroll = true,
+                Some(Refusal::Unknown) => must_enroll = !enrollment::has_retired_ticket(sidecar),
                 // It has missed a rotation. With a token for the new CA, it can enroll again.
                 None if error.is::<OtherCa>() => {
                     must_enroll = !was_enrolling && enrollment::has_ticket_for_other_ca(sidecar);

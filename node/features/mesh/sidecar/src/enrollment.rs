@@ -33,10 +33,15 @@ impl Ticket {
 /// Whether the sidecar was given a ticket for another CA. One that is left over from before a rotation does not count, because
 /// the restore of an old backup makes it valid again, and the other workloads would refuse the certificate.
 pub(super) fn has_ticket_for_other_ca(sidecar: &Sidecar) -> bool {
+    !has_retired_ticket(sidecar)
+        && read_ticket(&sidecar.arguments)
+            .is_ok_and(|it| Some(it.ca_fingerprint) != sidecar.credentials.ca_fingerprint())
+}
+
+/// Whether its ticket is left over from before a rotation.
+pub(super) fn has_retired_ticket(sidecar: &Sidecar) -> bool {
     let retired = sidecar.state_dir.read::<StoredIdentity>().and_then(|it| it.retired_ticket);
-    read_ticket(&sidecar.arguments).is_ok_and(|it| {
-        Some(it.id()) != retired && Some(it.ca_fingerprint) != sidecar.credentials.ca_fingerprint()
-    })
+    read_ticket(&sidecar.arguments).is_ok_and(|it| Some(it.id()) == retired)
 }
 
 /// Loads the stored identity and configuration. Without an identity, it checks that the sidecar can enroll.

@@ -28,20 +28,37 @@ pub(super) async fn revoke(call: &Call) -> Answer {
     Ok(response)
 }
 
-/// Fails if the name of `workload` is also that of the machine where another workload now runs, which was probably meant.
+/// Fails if `workload` has stopped, and its machine probably runs another one, which the operator may have meant. That one has
+/// the same name with a suffix, or the same address.
 fn check_successor(state: &State, workload: &Workload) -> Answer<()> {
-    let entry = state.mesh.find(&workload.service, &workload.name);
-    let successor = entry.and_then(|(id, it)| state.mesh.successor(id, it));
-    let Some(other) = successor.filter(|it| it.name.starts_with(&workload.name)) else {
-        return Ok(());
+    let is_suffixed = |long: &str, short: &str, id: &str| {
+        long.strip_prefix(short)
+            .and_then(|it| it.strip_prefix('-'))
+            .is_some_and(|it| id.get(..6) == Some(it))
     };
+    let own =
+        state.mesh.find(&workload.service, &workload.name).filter(|it| !it.1.state().is_running());
+    let Some((own_id, _)) = own else { return Ok(()) };
+    let address = workload.registration.address;
+    let mut running = state
+        .mesh
+        .workloads
+        .iter()
+        .filter(|(_, it)| it.service == workload.service && it.state().is_running());
+    let successor = running.find(|(id, it)| {
+        is_suffixed(&it.name, &workload.name, id)
+            || address.is_some()
+                && it.registration.address == address
+                && !is_suffixed(&workload.name, &it.name, own_id)
+    });
+    let Some((_, other)) = successor else { return Ok(()) };
     let detail = message!(
         "mesh.workload_replaced",
-        "the change is stored, but {name} had already stopped; {other} now runs at its address, so repeat the command if you meant that workload",
+        "the change is stored, but {name} had already stopped; its machine may now run {other}, so also run the command for {other} if you meant that machine",
         name = workload.name,
         other = other.name
     );
-    Err(Failure::new(409, "not_able", "The workload has another name", detail))
+    Err(Failure::new(409, "workload_replaced", "The workload has another name", detail))
 }
 
 /// If the workload in the path is one that the registry lacks, adds it as revoked.

@@ -111,8 +111,9 @@ impl StateDir {
         read.ok()
     }
 
+    /// None unless it is a regular file, because reading another kind could block.
     pub(super) fn modified_at<T: Stored>(&self) -> Option<std::time::SystemTime> {
-        fs::metadata(self.path.join(T::NAME)).and_then(|it| it.modified()).ok()
+        fs::metadata(self.path.join(T::NAME)).ok().filter(fs::Metadata::is_file)?.modified().ok()
     }
 
     pub(super) async fn write<T: Stored>(&self, value: &T) -> Result<()> {

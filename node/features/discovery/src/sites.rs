@@ -98,8 +98,7 @@ pub(crate) fn plan(
         // An edit of one source must not take its containers from a site that it already shares.
         let is_member = || parts(config, &claim.service).any(|it| it.source() == Some(source));
         let is_shared = services.get(&*claim.service).is_none_or(|it| {
-            it.settings == settings
-                || is_member() && it.settings.domains.iter().any(|it| covers(it, &claim.domain))
+            it.settings == settings || is_member() && allows_domain(it.settings, &claim.domain)
         });
         let owner = owners.get(&claim.domain).filter(|it| **it != &claim.service);
         let why = refusal(config, claim, settings, is_shared)
@@ -135,8 +134,7 @@ pub(crate) fn plan(
         if let Some(site) = config.sites.get(name).filter(|it| it.spec.pool != name) {
             let own = &site.spec.domains;
             claimed.retain(|it| it.domain().is_none_or(|it| own.contains(it)));
-            let allowed =
-                own.iter().filter(|domain| settings.domains.iter().any(|it| covers(it, domain)));
+            let allowed = own.iter().filter(|domain| allows_domain(settings, domain));
             claimed.extend(allowed.cloned().map(Part::Domain));
         }
         // The containers of a site that was rolled out to another service left long ago, so it needs a delay of its own.
@@ -236,7 +234,7 @@ fn refusal(
             domain
         ));
     }
-    if !settings.domains.iter().any(|it| covers(it, domain)) {
+    if !allows_domain(settings, domain) {
         return Some(message!(
             "discovery.domain_not_allowed",
             "{domain} is not in the source's sites.domains",
@@ -411,7 +409,7 @@ fn edits(config: &Config, name: &str, settings: &LabelSites, parts: &BTreeSet<Pa
     let mut site_spec = site.map_or_else(|| new_site(name), |it| it.spec.clone());
     (site_spec.domains, site_spec.virtual_servers, site_spec.acme) =
         (domains, settings.virtual_servers.clone(), settings.acme.clone());
-    let is_allowed = |domain: &String| settings.domains.iter().any(|it| covers(it, domain));
+    let is_allowed = |domain: &String| allows_domain(settings, domain);
     if site.is_some_and(|it| it.labels.contains_key(SUSPENDED)) {
         site_spec.domains.retain(is_allowed);
         if site_spec.domains.is_empty() {
@@ -459,7 +457,7 @@ fn follow_source(
     let mut draft = site.to_draft();
     draft.spec.virtual_servers.clone_from(&settings.virtual_servers);
     draft.spec.acme.clone_from(&settings.acme);
-    let is_allowed = |domain: &String| settings.domains.iter().any(|it| covers(it, domain));
+    let is_allowed = |domain: &String| allows_domain(settings, domain);
     if !has_grace && site.spec.domains.iter().any(is_allowed) {
         draft.spec.domains.retain(is_allowed);
     }
@@ -474,8 +472,12 @@ fn follow_source(
     })
 }
 
+fn allows_domain(settings: &LabelSites, domain: &str) -> bool {
+    settings.domains.iter().any(|it| covers(it, domain))
+}
+
 fn allows(settings: &LabelSites, site: &SiteSpec) -> bool {
-    site.domains.iter().all(|domain| settings.domains.iter().any(|it| covers(it, domain)))
+    site.domains.iter().all(|domain| allows_domain(settings, domain))
 }
 
 fn new_site(pool: &str) -> SiteSpec {

@@ -31,6 +31,10 @@ options:
   private_key_pem:
     description: Its private key.
     type: str
+  generate:
+    description: Allows a generated CA to replace your own.
+    type: bool
+    default: false
   force:
     description: Finishes the rotation even if stopped workloads or tokens need the old CA. Revokes those workloads.
     type: bool
@@ -83,6 +87,7 @@ ARGUMENTS: Arguments = {
     "state": {"type": "str", "choices": ["rotated", "finished", "canceled"], "required": True},
     "certificate_pem": {"type": "str"},
     "private_key_pem": {"type": "str", "no_log": True},
+    "generate": {"type": "bool", "default": False},
     "force": {"type": "bool", "default": False},
     "wait_timeout": {"type": "int", "default": 300},
     "note": {"type": "str"},
@@ -107,7 +112,7 @@ def act(module: AnsibleModule, api: Client) -> dict[str, Any]:
         return result(status, changed)
     if changed or (wanted == "rotated" and not status.get("ca_rotation")):
         query = {"note": parameters["note"], "force": parameters["force"] if wanted == "finished" else None}
-        given = {key: parameters[key] for key in ("certificate_pem", "private_key_pem") if parameters[key]}
+        given = {key: parameters[key] for key in ("certificate_pem", "private_key_pem", "generate") if parameters[key]}
         api.send("POST", ("mesh", "ca", ACTIONS[wanted]), query=query, body=given if wanted == "rotated" else None)
         changed = changed or api.get("mesh")["ca_fingerprint"] != status["ca_fingerprint"]
 

@@ -9,7 +9,7 @@ use crate::base::kind::Kind;
 use crate::base::resource::{Draft, ResourceRef};
 use crate::config::edits::Edit;
 use crate::config::{AnyDraft, Config};
-use crate::diagnostic::Diagnostic;
+use crate::diagnostic::{Diagnostic, Subject};
 use crate::encoding::diff::{FieldDiff, diff};
 use crate::encoding::pem::holds_private_key;
 use crate::message;
@@ -22,6 +22,7 @@ mod combinations;
 mod conversion;
 mod declaration;
 mod exposure;
+mod guarded;
 mod guards;
 mod identity;
 mod ignored;
@@ -50,6 +51,7 @@ mod wildcards;
 
 pub use conversion::{SiteConversion, convert_to_sites};
 pub use declaration::Declaration;
+pub use guarded::{Guarded, SharedGuards};
 pub use mesh::warnings as mesh_warnings;
 pub use rollout::rollout_warning;
 pub use rules::{unreachable_across_policies, unreachable_in_policy};
@@ -139,7 +141,11 @@ pub fn plan(config: &Config, index: u64, drafts: &[AnyDraft], options: &PlanOpti
     }
     warnings.extend(auth::warnings(config, drafts));
     warnings.extend(loops::warnings(config, drafts));
-    warnings.extend(mesh::warnings(config, drafts));
+    let deleted = items.iter().filter(|it| it.action == PlanAction::Delete);
+    let deleted: Vec<_> =
+        deleted.map(|it| Subject::new(it.resource.kind, &it.resource.name)).collect();
+    let is_kept = |it: &Warning| it.subject().is_none_or(|it| !deleted.contains(it));
+    warnings.extend(mesh::warnings(config, drafts).into_iter().filter(is_kept));
     warnings.extend(modes::warnings(config, drafts));
     warnings.extend(paths::warnings(config, drafts));
     warnings.extend(quic::warnings(config, drafts));

@@ -1,14 +1,14 @@
 //! Service discovery against a real Consul, Docker and Podman.
 
+mod containers;
+
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use ballast_model::spec::site::rollout::RolloutState;
-use ballast_model::{AdminState, NodeRole, SiteSpec};
+use ballast_model::{AdminState, NodeRole};
 use ballast_test_support::peers::consul::{Consul, TOKEN};
-use ballast_test_support::peers::docker::Docker;
-use ballast_test_support::peers::podman::Podman;
 use ballast_test_support::{Cluster, Lab, Load, LoadOptions, NodeOptions, Origin, wait_for};
 use serde_json::{Value, json};
 
@@ -420,156 +420,27 @@ async fn consul_instances_can_be_drained_and_the_last_ones_are_kept() -> Result<
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs Podman and root; run `cargo xtask discovery`"]
-async fn no_request_is_lost_when_podman_restarts_or_all_its_containers_are_replaced() -> Result<()>
-{
+#[ignore = "needs Consul; run `cargo xtask discovery`"]
+async fn an_instance_that_is_drained_while_it_fails_its_check_stays_out_when_it_recovers()
+-> Result<()> {
     let lab = Lab::loopback()?;
-    let mut podman = Podman::start(&lab.host("podman", 40)?)?;
-    let pair = Pair::start(&lab, json!({ "type": "docker", "url": podman.url() })).await?;
-    let label = "--label=ballast.service=shop";
-    podman.run_origin("other", &[]).await?;
-    for name in ["a", "b"] {
-        podman.run_origin(name, &[label]).await?;
-    }
-    pair.expect_members(&["a", "b"]).await?;
-    let load = pair.load().await?;
-    podman.service.take().context("it runs")?.kill()?;
-    pair.expect_problem("discovery_failing", Some("cannot connect")).await?;
-    podman.resume()?;
-    pair.expect_problem("discovery_failing", None).await?;
-
-    podman.run_origin("c", &[label, "--health-cmd=true", "--health-interval=disable"]).await?;
-    podman.run_origin("d", &[label]).await?;
-    pair.expect_members(&["a", "b", "d"]).await.context("c has not passed its health check")?;
-    podman.run("stop --time=1 a").await?;
-    podman.run("healthcheck run c").await?;
-    pair.expect_members(&["b", "c", "d"]).await?;
-    podman.run("rm --force --time=1 a b").await?;
-    pair.expect_members(&["c", "d"]).await?;
-    expect_no_loss(load).await
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs Docker and root; run `cargo xtask discovery`"]
-async fn containers_leave_when_docker_shuts_down_and_return_with_it() -> Result<()> {
-    let lab = Lab::loopback()?;
-    let mut docker = Docker::start(&lab.host("docker", 40)?).await?;
-    let pair = Pair::start(&lab, json!({ "type": "docker", "url": docker.url() })).await?;
-    for (name, service) in [("other", "payroll"), ("one", "shop"), ("two", "shop")] {
-        docker.run_origin(name, service).await?;
-    }
-    pair.expect_members(&["one", "two"]).await?;
-    docker.run("pause one").await?;
-    pair.expect_members(&["two"]).await?;
-    docker.run("unpause one").await?;
-    pair.expect_members(&["one", "two"]).await?;
-
-    // The engine assigns the addresses again before it opens its API.
-    docker.stop().await?;
-    pair.expect_members(&[]).await.context("another container may get their addresses")?;
-    docker.resume().await?;
-    pair.expect_members(&["one", "two"]).await?;
-    pair.expect_problem("discovery_empty", None).await?;
-    expect_no_loss(pair.load().await?).await
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs Podman and root; run `cargo xtask discovery`"]
-async fn containers_are_kept_across_a_reload_but_not_across_a_restart() -> Result<()> {
-    let lab = Lab::loopback()?;
-    let mut podman = Podman::start(&lab.host("podman", 40)?)?;
-    let mut pair = Pair::start(&lab, json!({ "type": "docker", "url": podman.url() })).await?;
-    for name in ["a", "b"] {
-        podman.run_origin(name, &["--label=ballast.service=shop"]).await?;
-    }
-    pair.expect_members(&["a", "b"]).await?;
-    podman.service.take().context("it runs")?.kill()?;
-    pair.expect_problem("discovery_failing", Some("cannot connect")).await?;
-    let mut other = pair.file.clone();
-    other["pools"][0]["spec"]["services"][0]["service"] = "other".into();
-    pair.cluster.apply(&other).await?;
-    pair.expect_members(&[]).await?;
-    pair.cluster.apply(&pair.file).await?;
-    pair.expect_members(&["a", "b"]).await.context("from the last listing")?;
-    pair.cluster.nodes[0].upgrade(LIMIT).await?;
-    pair.expect_members(&["a", "b"]).await?;
-    podman.run("stop --time=1 a").await?;
-    pair.expect_members(&["b"]).await.context("the new process probes them too")?;
-    pair.cluster.nodes[0].stop_service(LIMIT).await?;
-    pair.cluster.nodes[0].start()?;
-    pair.cluster.nodes[0].wait_ready(LIMIT).await?;
-    pair.expect_members(&[]).await.context("another container may have the address by now")?;
-    podman.resume()?;
-    pair.expect_members(&["b"]).await
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs Podman and root; run `cargo xtask discovery`"]
-async fn labels_create_a_site_within_the_allowed_domains() -> Result<()> {
-    let lab = Lab::loopback()?;
-    let podman = Podman::start(&lab.host("podman", 40)?)?;
-    let sites = json!({ "domains": ["*.test"], "virtual_servers": ["http"], "delete_after_s": 1 });
-    let pair =
-        Pair::start(&lab, json!({ "type": "docker", "url": podman.url(), "sites": sites })).await?;
-    let without_sites = pair.cluster.status().await?.index;
-    podman
-        .run_origin(
-            "a",
-            &["--label=ballast.service=shop", "--label=ballast.domains=Shop.test, shop.example"],
-        )
+    let (pair, consul, _origins) = with_consul(&lab).await?;
+    // A check with a TTL starts as critical.
+    consul
+        .put("agent/check/register", &json!({ "Name": "ttl", "ServiceID": "a", "TTL": "1h" }))
         .await?;
-    pair.expect_members(&["a"]).await?;
-    pair.expect_problem("discovery_site_refused", Some("shop.example is not in")).await?;
-    let load = pair.load().await?;
-    podman
-        .run_origin("b", &["--label=ballast.service=blog", "--label=ballast.domains=shop.test"])
-        .await?;
-    pair.expect_problem("discovery_site_refused", Some("shop.test belongs to")).await?;
-    let file = pair.cluster.operator().dir()?.join("all.yaml");
-    std::fs::write(&file, pair.ctl("export").await?)?;
-    pair.ctl(&format!("apply --prune -f {}", file.display())).await?;
-    pair.ctl(&format!("rollback --to {without_sites} --yes")).await?;
-    let labels =
-        json!({ "ballast.lb/controller": ballast_model::spec::discovery_source::CONTROLLER });
-    let site = json!({ "domains": ["old.test"], "virtual_servers": ["http"], "pool": "shop" });
-    let outdated = json!({ "sites": [{ "name": "shop", "labels": labels, "spec": site }] });
-    ensure!(!pair.cluster.apply(&outdated).await?.applied, "a file has replaced the domains");
-    let error = pair.ctl("delete site shop").await.err().context("the site was deleted")?;
-    ensure!(format!("{error:#}").contains("a container still asks"), "{error:#}");
-    expect_no_loss(load).await?;
-    for (protections, is_exported) in
-        [(json!([{ "name": "closed", "deny": true }]), true), (json!([]), false)]
-    {
-        let patch = json!({ "spec": { "protections": protections } });
-        pair.cluster
-            .client()
-            .patch::<SiteSpec>("shop", &patch, &ballast_client::WriteOptions::new().wait_applied())
-            .await?;
-        ensure!(pair.ctl("export").await?.contains("shop.test") == is_exported);
-    }
-    let green = json!({ "services": [{ "source": "src", "service": "green" }] });
-    pair.cluster.apply(&json!({ "pools": [{ "name": "green", "spec": green }] })).await?;
-    let move_to = async |pool: &str| {
-        let (patch, options) = (json!({ "spec": { "pool": pool } }), Default::default());
-        pair.cluster.client().patch::<SiteSpec>("shop", &patch, &options).await.map(drop)
+    let shows = async |words: &str, text: &str| {
+        wait_for(text, LIMIT, async || pair.ctl(words).await.is_ok_and(|it| it.contains(text)))
+            .await
     };
-    move_to("green").await?;
-    pair.ctl(&format!("rollback --to {without_sites} --yes")).await?;
-    pair.ctl("get pool green").await.context("the site uses it")?;
-    move_to("shop").await?;
-    ensure!(pair.ctl("get discovery-source src").await?.contains("blog,shop"));
-
-    podman.run("rm --force --time=0 a").await?;
-    let client = pair.cluster.client();
-    wait_for("the domain to move", LIMIT, async || client.get::<SiteSpec>("blog").await.is_ok())
-        .await?;
-    ensure!(client.get::<SiteSpec>("shop").await.is_err(), "the site has outlived its container");
-    ensure!(!pair.ctl("export -o yaml").await?.contains("service: blog"));
-    let site = json!({ "domains": ["own.example"], "virtual_servers": ["http"], "pool": "blog" });
-    pair.cluster.apply(&json!({ "sites": [{ "name": "own", "spec": site }] })).await?;
-    ensure!(
-        pair.ctl("export -o yaml").await?.contains("service: blog"),
-        "the export lacks the site's pool"
-    );
-    Ok(())
+    pair.expect_members(&["b"]).await?;
+    shows("get discovery-source src", "not ready: a.").await?;
+    pair.ctl("member drain shop a --wait").await?;
+    shows("get pool shop", "not discovered at present").await?;
+    consul.put("agent/check/pass/ttl", &Value::Null).await?;
+    let has_returned = pair.cluster.wait_for_status("the instance to recover", LIMIT, |status| {
+        let mut members = status.nodes[0].status.iter().flat_map(|it| &it.members);
+        members.any(|it| it.member.starts_with("a.") && it.admin_state == AdminState::Draining)
+    });
+    has_returned.await.map(drop)
 }

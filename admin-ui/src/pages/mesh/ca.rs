@@ -129,11 +129,16 @@ pub(super) fn dialog(page: Page, action: CaAction) -> AnyView {
         (RwSignal::new(true), RwSignal::new(false), RwSignal::new(String::new()));
     let (problem, dismiss) =
         (RwSignal::new(None::<Problem>), Callback::new(move |()| open.set(false)));
+    let generates = Memo::new(move |_| {
+        problem.read().as_ref().is_some_and(|it| it.code == "own_mesh_ca")
+            && pem.read().trim().is_empty()
+    });
     let press = move || {
+        let generate = generates.get_untracked();
         let certificate_pem = Some(pem.get_untracked()).filter(|it| !it.trim().is_empty());
         busy.set(true);
         spawn_local(async move {
-            let request = MeshCaRequest { certificate_pem, private_key_pem: None };
+            let request = MeshCaRequest { certificate_pem, private_key_pem: None, generate };
             let result = page.writer.change_mesh_ca(action, &request, force).await;
             busy.try_set(false);
             open.try_set(result.is_err());
@@ -158,7 +163,7 @@ pub(super) fn dialog(page: Page, action: CaAction) -> AnyView {
                 {move || problem.get().map(failure)}
                 <div class="dialog-foot">
                     <Button text=tr!("Close") press=dismiss />
-                    <Button look text busy press />
+                    {move || view! { <Button look text=if generates.get() { tr!("Generate a CA anyway") } else { text } busy press /> }}
                 </div>
             </div>
         </Dialog>

@@ -106,7 +106,10 @@ fn edge(page: Page, route: Route) -> AnyView {
             EdgeState::Failing | EdgeState::Logged | EdgeState::NoRule => "! ",
             EdgeState::Active | EdgeState::Idle => "",
         };
-        let state = (state != EdgeState::Active).then(|| format!("{mark}{}", look(state).2));
+        let denied = (state == EdgeState::Denied && edge.denied_per_s > 0.0)
+            .then(|| format!(" · {}", mesh::share(edge.denied_per_s, edge.calls_per_s)));
+        let state = (state != EdgeState::Active)
+            .then(|| format!("{mark}{}{}", look(state).2, denied.unwrap_or_default()));
         let figures =
             (edge.calls_per_s > 0.0).then(|| say!("{rate} · {errors} errors", rate, errors));
         [state, figures, mesh::latency(&edge)].into_iter().flatten().collect::<Vec<_>>()
@@ -164,10 +167,12 @@ fn node(page: Page, name: String, (x, y): (i32, i32), clicks: RwSignal<u32>) -> 
             None => ("outside", say!("Outside your scope")),
             Some((_, 0)) => ("empty", say!("No workloads")),
             Some((healthy, running)) => {
+                let running =
+                    if healthy > 0 { running.saturating_sub(replicas.count()) } else { running };
                 let text = say!("{healthy}/{running} healthy", healthy, running);
                 match healthy {
                     0 => ("down", format!("✕ {text}")),
-                    _ if healthy + replicas.count() < running => ("partial", format!("! {text}")),
+                    _ if healthy < running => ("partial", format!("! {text}")),
                     _ => ("up", text),
                 }
             }

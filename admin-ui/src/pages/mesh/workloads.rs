@@ -101,9 +101,10 @@ fn row(page: Page, workload: Memo<WorkloadStatus>) -> AnyView {
         let standby = standby.then(|| view! { <Badge tone=Tone::Neutral symbol=Symbol::HighAvailability text=tr!("Standby") /> });
         view! { <Badge tone symbol text /> {standby} {drained} }
     };
+    let version = move || workload.get().version.map(|version| say!("Sidecar {version}", version));
     view! {
         <tr>
-            <th scope="row"><span class="quiet">{service} " / "</span><span class="row-name">{name}</span></th>
+            <th scope="row"><span class="quiet">{service} " / "</span><span class="row-name">{name}</span><p class="quiet">{version}</p></th>
             <td><div class="badges">{state}</div><p class=move || workload.with(reason_class)>{move || workload.with(reason)}</p></td>
             {cell(workload, "", pools)}
             {cell(workload, "nowrap", |it| it.address.map(|it| it.to_string()))}
@@ -139,8 +140,10 @@ fn reason(workload: &WorkloadStatus) -> String {
     let count = workload.old_process_count;
     let old =
         (count > 0).then(|| say!("Old processes that still have connections: {count}", count));
-    let reasons =
-        [disconnected, workload.health_reason.clone(), workload.error.clone(), not_upgraded, old];
+    // Each server of a pair has the wrong role for one of its two pools.
+    let is_expected = workload.has_other_role && workload.state == WorkloadState::Healthy;
+    let health = workload.health_reason.clone().filter(|_| !is_expected);
+    let reasons = [disconnected, health, workload.error.clone(), not_upgraded, old];
     reasons.into_iter().flatten().collect::<Vec<_>>().join("; ")
 }
 

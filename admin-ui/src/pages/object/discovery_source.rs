@@ -51,12 +51,20 @@ fn of_node((node, status): (String, DiscoveryStatus)) -> AnyView {
         let href = format!("{}/{}", kind::list_path(Kind::Pool), it.pool);
         let text =
             say!("members from {service}: {count}", service = it.service, count = it.member_count);
-        view! { <li><A href>{it.pool}</A> " · " {text}</li> }
+        let names = it.not_ready.join(", ");
+        let not_ready = (!names.is_empty())
+            .then(|| view! { <p class="quiet">{say!("Not ready: {names}", names)}</p> });
+        view! { <li><A href>{it.pool}</A> " · " {text} {not_ready}</li> }
     });
+    let names = status.sites.iter().map(|it| &*it.domain).collect::<Vec<_>>().join(", ");
+    let domains = (!names.is_empty()).then(
+        || view! { <p class="quiet">{say!("Domains in container labels: {names}", names)}</p> },
+    );
     view! {
         <div class="stack">
             <div class="line-head"><strong>{node}</strong><Badge tone text /><span class="quiet">{available}</span></div>
             <ul class="lines">{used.collect_view()}</ul>
+            {domains}
         </div>
     }
     .into_any()

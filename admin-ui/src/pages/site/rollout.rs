@@ -39,6 +39,9 @@ pub(super) fn card(page: Page) -> AnyView {
     let (title, is_starting) = (tr!("Automatic rollout"), RwSignal::new(false));
     let rollout = Memo::new(move |_| unfinished(&page.document.read()));
     let state = Memo::new(move |_| rollout.read().as_ref().map(|it| it.state));
+    let is_last_step = Memo::new(move |_| {
+        rollout.get().is_some_and(|it| it.advanced().state == RolloutState::Promoted)
+    });
     let can_start = move || {
         page.may_change.get() && !state.get().is_some_and(|it| RolloutAction::Abort.applies_to(it))
     };
@@ -46,7 +49,8 @@ pub(super) fn card(page: Page) -> AnyView {
         let actions = RolloutAction::ALL
             .into_iter()
             .filter(|it| state.get().is_some_and(|state| it.applies_to(state)));
-        actions.map(|action| button(page, action)).collect_view()
+        let facts = (is_last_step.get(), state.get() == Some(RolloutState::Promoted));
+        actions.map(|action| button(page, action, facts)).collect_view()
     };
     let progress = move || match rollout.get() {
         Some(rollout) => progress(&rollout),
@@ -100,14 +104,20 @@ fn measured(page: Page, rollout: Memo<Option<Rollout>>) -> Signal<Option<PoolCom
     })
 }
 
-fn button(page: Page, action: RolloutAction) -> Option<AnyView> {
+fn button(
+    page: Page,
+    action: RolloutAction,
+    (is_last_step, is_promoted): (bool, bool),
+) -> Option<AnyView> {
     let is_operator = page.session.may(Role::Operator);
     let (text, is_allowed) = match action {
         RolloutAction::Pause => (tr!("Pause rollout"), is_operator),
         RolloutAction::Resume => (tr!("Resume rollout"), is_operator),
+        RolloutAction::Advance if is_last_step => (tr!("Promote now"), page.may_change.get()),
         RolloutAction::Advance => (tr!("Go to next step"), page.may_change.get()),
         RolloutAction::Abort => (tr!("Abort rollout"), is_operator),
-        RolloutAction::Finish => (tr!("Finish rollout"), page.may_change.get()),
+        RolloutAction::Finish if is_promoted => (tr!("Finish rollout"), page.may_change.get()),
+        RolloutAction::Finish => (tr!("Dismiss rollout"), page.may_change.get()),
     };
     let (busy, toasts) = (RwSignal::new(false), Toasts::here());
     let press = move || {
@@ -156,7 +166,10 @@ fn progress(rollout: &Rollout) -> AnyView {
             let cause = match rollout.comparison.unwrap_or_default() {
                 it if it.is_canary_down => say!("Pool {canary} had no available member.", canary),
                 it if it.is_canary_slow => say!("Pool {canary} was too slow.", canary),
-                _ => say!("Pool {canary} had too many errors, 4xx or 3xx responses.", canary),
+                _ => say!(
+                    "Pool {canary} had too many errors, retries, 4xx or 3xx responses.",
+                    canary
+                ),
             };
             (State::Bad, tr!("Rolled back"), format!("{cause} {}", back()))
         }
@@ -182,6 +195,7 @@ fn table(rollout: &Rollout, comparison: PoolComparison) -> AnyView {
                 <th scope="row">{pool.to_owned()}</th>
                 <td class="number">{format::count(it.request_count)}</td>
                 {it.percents().map(|it| view! { <td class="number">{format!("{it:.2}%")}</td> })}
+                <td class="number">{format::count(it.retry_count)}</td>
                 <td class="number">{format::duration(it.average_us)}</td>
             </tr>
         }
@@ -196,6 +210,7 @@ fn table(rollout: &Rollout, comparison: PoolComparison) -> AnyView {
         (tr!("Error rate"), "number"),
         ("4xx", "number"),
         ("3xx", "number"),
+        (tr!("Retries"), "number"),
         (tr!("Average response time"), "number"),
     ];
     let left_s = u64::from(rollout.settings.step_s).saturating_sub(comparison.duration_s);

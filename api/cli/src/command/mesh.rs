@@ -224,9 +224,13 @@ impl Workload {
         let workloads = client.mesh_status().await.unwrap_or_default().workloads;
         let found =
             workloads.into_iter().find(|it| it.service == self.service && it.name == self.workload);
-        if let Some(it) = found.filter(|it| it.state != WorkloadState::Healthy) {
+        if let Some(it) = found.filter(|it| it.state != WorkloadState::Healthy || it.drained) {
             let reason = it.health_reason.map(|it| format!(": {it}")).unwrap_or_default();
-            let state = it.state.as_str();
+            let state = if it.state == WorkloadState::Healthy {
+                "being checked"
+            } else {
+                it.state.as_str()
+            };
             output::note(&safe(&format!("note: it gets no calls while it is {state}{reason}")));
         }
     }

@@ -232,7 +232,7 @@ fn summary(rollout: &rollout::Rollout) -> String {
                     "had no available member, or no healthy instance in its discovery source"
                 }
                 it if it.is_canary_slow => "was too slow",
-                _ => "had too many errors, 4xx or 3xx responses",
+                _ => "had too many errors, retries, 4xx or 3xx responses",
             };
             format!(
                 "rolled back at {step}, because pool {canary} {cause}: pool {stable} gets all traffic"
@@ -245,8 +245,16 @@ fn summary(rollout: &rollout::Rollout) -> String {
 
 fn comparison(rollout: &rollout::Rollout) -> Option<Table> {
     let comparison = rollout.comparison?;
-    let mut table =
-        Table::new(&["ROLE", "POOL", "REQUESTS", "ERRORS", "4XX", "3XX", "AVERAGE TIME"]);
+    let mut table = Table::new(&[
+        "ROLE",
+        "POOL",
+        "REQUESTS",
+        "ERRORS",
+        "RETRIES",
+        "4XX",
+        "3XX",
+        "AVERAGE TIME",
+    ]);
     let mut row = |role: &str, pool: &str, it: PoolMeasurement| {
         let [errors, client_errors, redirects] = it.percents().map(|it| format!("{it:.2}%"));
         let errors = format!("{} ({errors})", it.error_count);
@@ -256,6 +264,7 @@ fn comparison(rollout: &rollout::Rollout) -> Option<Table> {
             pool.to_owned(),
             it.request_count.to_string(),
             errors,
+            it.retry_count.to_string(),
             client_errors,
             redirects,
             time,

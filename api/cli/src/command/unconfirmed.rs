@@ -58,7 +58,9 @@ impl Undo {
         }
         if !written.value.kept.is_empty() {
             let kept = names(&written.value.kept);
-            sentence.push_str(&format!("; kept other people's later edits to {kept}"));
+            sentence.push_str(&format!(
+                "; kept what other users or a rollout have since changed in {kept}"
+            ));
         }
         print_written(context.output, &written, &sentence)
     }
@@ -105,9 +107,18 @@ pub(super) async fn with_retries<T>(
 pub(super) async fn await_check(client: &Client, change: u64) -> Result<(), Failure> {
     let mut turn_count = 0;
     let pending = async || client.unconfirmed().await;
+    let is_about = |it: &Diagnostic, code: &str| {
+        it.code == code && it.parameters.get("change") == Some(&change.into())
+    };
     while let Some(waiting) =
         with_retries(&pending).await?.into_iter().find(|it| it.change == change)
     {
+        if waiting.left_ms == 0 {
+            let problems = with_retries(async || client.status().await).await?.diagnostics;
+            if let Some(problem) = problems.iter().find(|it| is_about(it, "change_not_undone")) {
+                return Err(Failure::Unfinished(safe(&problem.message).to_string()));
+            }
+        }
         if turn_count % 15 == 0 {
             note(&format!("checking the traffic; at most {} s left", waiting.left_ms / 1_000));
         }
@@ -118,10 +129,7 @@ pub(super) async fn await_check(client: &Client, change: u64) -> Result<(), Fail
     match with_retries(async || client.confirm(change).await).await {
         Err(ClientError::Problem(problem)) if problem.code == "change_undone" => {
             let problems = with_retries(async || client.status().await).await?.diagnostics;
-            let is_evidence = |it: &&Diagnostic| {
-                it.code == "change_failed_check"
-                    && it.parameters.get("change") == Some(&change.into())
-            };
+            let is_evidence = |it: &&Diagnostic| is_about(it, "change_failed_check");
             let evidence =
                 problems.iter().find(is_evidence).map_or(&problem.detail, |it| &it.message);
             Err(Failure::Unfinished(format!("rolled back: {}", safe(evidence))))

@@ -152,8 +152,8 @@ pub fn find_member<'a>(pool: &'a PoolSpec, name_or_address: &str) -> Option<&'a 
     })
 }
 
-/// The names of the discovered members of `pool` that `query` can mean: by name, address, or instance. It includes those
-/// that are out of service and have disappeared.
+/// The names of the discovered members of `pool` that `query` can mean: by name, address, or instance. It includes
+/// instances that are not ready, and those that are out of service and have disappeared.
 pub fn find_discovered(
     pool: &Resource<PoolSpec>,
     query: &str,
@@ -174,6 +174,11 @@ pub fn find_discovered(
     // An instance that has moved is still being drained at its former address.
     members.sort_by_key(|it| it.admin_state != AdminState::Enabled);
     let mut found: Vec<_> = members.iter().map(|it| &it.member).filter(is_meant).cloned().collect();
+    if found.is_empty() {
+        let sources = nodes.iter().flat_map(|node| &node.status).flat_map(|it| &it.discovery);
+        let services = sources.flat_map(|it| &it.services).filter(|it| it.pool == pool.name);
+        found.extend(services.flat_map(|it| &it.not_ready).filter(is_meant).cloned());
+    }
     if found.is_empty() {
         found.extend(
             pool.spec.discovered_states.iter().map(|it| &it.member).filter(is_meant).cloned(),

@@ -9,11 +9,12 @@ diagnoses! {
     #[non_exhaustive]
     DiscoveryProblem {
         /// A node cannot read a discovery source. It uses the view of the node `relayed_by`, or else keeps its last members.
-        Failing(Warning, "discovery_failing") { discovery_source: String, node: String, error: String, relayed_by: Option<String> }
+        Failing(Warning, "discovery_failing") { discovery_source: String, node: String, error: String, relayed_by: Option<String>, has_no_members: bool }
         about Subject::new(Kind::DiscoverySource, discovery_source).on(node);
         says "node {node} cannot read discovery source {discovery_source}, so {meanwhile}: {error}",
             meanwhile = match relayed_by {
                 Some(other) => phrase!("it takes its members from node {other}", other),
+                None if *has_no_members => phrase!("its pools have no members from that source"),
                 None => phrase!("its pools keep their last members"),
             };
 
@@ -21,7 +22,7 @@ diagnoses! {
         /// maintenance. With `is_from_earlier_entry`, they are those from before an edit of the service's tags, port or source.
         Empty(Warning, "discovery_empty") { pool: String, name: String, nodes: Vec<String>, member_count: usize, is_from_earlier_entry: bool }
         about Subject::member(pool, name);
-        says "pool {pool}: {nodes} found no healthy instance of {name}; {meanwhile}",
+        says "pool {pool}: {nodes} found no healthy instance of {name} that is in service; {meanwhile}",
             nodes = some_of(nodes),
             meanwhile = match member_count {
                 0 => phrase!("check the name, the tags and the permissions"),

@@ -22,7 +22,7 @@ diagnoses! {
             cause = match is_slow {
                 true if canary.average_us <= stable.average_us => phrase!("most of its responses were too slow, which the averages hide"),
                 true => phrase!("its responses were too slow"),
-                false => phrase!("too few of its requests succeeded"),
+                false => phrase!("it had too many errors, retries, 4xx or 3xx responses"),
             },
             canary = figures(canary),
             stable = figures(stable);
@@ -74,16 +74,18 @@ pub(super) fn figures(measured: &PoolMeasurement) -> Phrase {
     let PoolMeasurement {
         request_count,
         error_count,
+        retry_count,
         client_error_count,
         redirect_count,
         average_us,
     } = *measured;
     phrase!(
-        "{request_count} requests (errors: {error_count}, 4xx: {client_error_count}, 3xx: {redirect_count}, average time: {average_ms} ms)",
+        "{request_count} requests (errors: {error_count}, retries: {retry_count}, 4xx: {client_error_count}, 3xx: {redirect_count}, average time: {average_ms} ms)",
         request_count,
         error_count,
+        retry_count,
         client_error_count,
         redirect_count,
-        average_ms = average_us / 1_000
+        average_ms = average_us.saturating_add(500) / 1_000
     )
 }

@@ -142,7 +142,7 @@ samples! {
     Loss = Self::NoAnswer { device: "eth0".to_owned(), is_ipv6: false };
     Mode = Self::Nat;
     NodeHindrance = Self { node: "lb1".to_owned(), cause: Sample::sample("cause") };
-    crate::spec::site::rollout::PoolMeasurement = Self { request_count: 400, error_count: 20, client_error_count: 3, redirect_count: 5, average_us: 32_000 };
+    crate::spec::site::rollout::PoolMeasurement = Self { request_count: 400, error_count: 20, retry_count: 2, client_error_count: 3, redirect_count: 5, average_us: 32_000 };
     Received = Self::PartOfHeader;
     RootFault = Self::Missing;
     RouteReason = Self::VirtualServerDown;

@@ -99,6 +99,9 @@ pub struct Registration {
     /// Whether it comes from a backup, and neither its sidecar nor an operator has updated it since.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_restored: bool,
+    /// Whether its sidecar has not checked the application since a drain, during which that may have been replaced.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unverified: bool,
 }
 
 /// A further port of a workload.
@@ -211,6 +214,11 @@ impl Workload {
         self.registration.state
     }
 
+    /// Whether it is drained, or was enabled and waits for its health checks.
+    pub fn is_out_of_service(&self) -> bool {
+        self.drained || self.registration.is_unverified
+    }
+
     /// Whether its callers close their connections to it. A dead machine sends no reset, so they would wait for minutes.
     pub fn is_cut_off(&self) -> bool {
         match self.state() {
@@ -264,6 +272,7 @@ impl MeshChange {
                 || !it.failing_pools.is_empty()
                 || it.ca_generation.is_some()
                 || it.is_restored
+                || it.is_unverified
         };
         let is_new = match self {
             Self::CreateToken { token, .. } => token.ca_fingerprint.is_some(),
@@ -452,7 +461,9 @@ impl MeshRegistry {
         if workload.state() != registration.state {
             workload.since_ms = at_ms;
         }
-        workload.registration = registration.clone();
+        // A node may have reported this just before the drain ended. The workload is back in service by now.
+        let is_unverified = registration.is_unverified && workload.is_out_of_service();
+        workload.registration = Registration { is_unverified, ..registration.clone() };
     }
 
     pub(crate) fn revoke(

@@ -81,13 +81,16 @@ fn by_name(rules: &[PolicyRule]) -> HashMap<&str, (usize, &PolicyRule)> {
 }
 
 /// A response without a condition only says what becomes of the remaining requests, so it is no guard.
-fn is_guard(rule: &PolicyRule) -> bool {
-    let refuses = rule.action == Action::Close
-        || matches!(&rule.action, Action::Respond(it) if matches!(it.status, 401 | 403..=405));
-    refuses && rule.when.is_some()
+pub(super) fn is_guard(rule: &PolicyRule) -> bool {
+    refuses(&rule.action) && rule.when.is_some()
         || rule.filters.authenticates()
         || rule.require_jwt.is_some()
         || !rule.allow_sources.is_empty()
+}
+
+pub(super) fn refuses(action: &Action) -> bool {
+    *action == Action::Close
+        || matches!(action, Action::Respond(it) if matches!(it.status, 401 | 403..=405))
 }
 
 fn forwards(rule: &PolicyRule) -> bool {
@@ -114,7 +117,7 @@ pub(super) fn may_overlap(one: Option<&Condition>, other: Option<&Condition>) ->
 }
 
 /// The only hosts that can match a condition.
-fn hosts(condition: Option<&Condition>) -> Option<&[String]> {
+pub(super) fn hosts(condition: Option<&Condition>) -> Option<&[String]> {
     match condition? {
         Condition::Host(all) => all.iter().all(|it| !it.contains('*')).then_some(all),
         Condition::All(all) => all.iter().find_map(|it| hosts(Some(it))),

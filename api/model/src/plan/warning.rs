@@ -28,6 +28,10 @@ impl Warning {
         warning
     }
 
+    pub(super) fn subject(&self) -> Option<&Subject> {
+        self.0.resource.as_ref()
+    }
+
     /// A warning whose message starts with the resource, as in `pool web: …`.
     pub fn about(code: &str, kind: Kind, name: &str, warning: impl Into<Message>) -> Self {
         let (resource, warning) = (Message::resource(kind, name), warning.into());

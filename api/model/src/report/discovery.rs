@@ -47,6 +47,10 @@ pub struct ServiceStatus {
     /// Whether the members are still those from before an edit of the entry's tags, port or source.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_from_earlier_entry: bool,
+    /// The instances that are starting, stopping, failing a check or in maintenance, by the names that they would have as
+    /// members. They can be drained, so that they get no clients when they recover.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub not_ready: Vec<String>,
     /// Number of healthy instances that cannot be used.
     pub ignored_count: usize,
     /// Why the first of them cannot be used, in English.

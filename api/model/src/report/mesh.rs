@@ -81,7 +81,7 @@ impl MeshCaRotation {
     }
 }
 
-/// A request to rotate the mesh's CA. Without any field, the cluster generates the new CA.
+/// A request to rotate the mesh's CA. Without a certificate, the cluster generates the new CA.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields, default)]
@@ -92,6 +92,9 @@ pub struct MeshCaRequest {
     /// Its private key, unencrypted, in PEM format. It is stored encrypted and never returned.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub private_key_pem: Option<String>,
+    /// Allows a generated CA to replace your own.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub generate: bool,
 }
 
 impl std::fmt::Debug for MeshCaRequest {
@@ -140,6 +143,8 @@ pub struct WorkloadStatus {
     /// When it entered that state, in ms since the Unix epoch.
     pub since_ms: u64,
     /// Whether an operator has drained it.
+    ///
+    /// After an enable, it stays true until the sidecar has checked the application again.
     pub drained: bool,
     /// Whether it gets calls only while no other workload of its pool can take them.
     pub standby: bool,

@@ -102,9 +102,12 @@ pub(crate) fn spare(config: &Config, plan: &mut Plan) {
 /// Removes from a rollback the deletions of what labels have created, unless it also deletes what that may depend on.
 pub(crate) fn spare_label_sites(config: &Config, edits: &mut Vec<Edit>) {
     let is_deletion = |it: &Edit| matches!(it.action, EditAction::Delete);
-    let is_needed =
-        |kind| matches!(kind, Kind::DiscoverySource | Kind::VirtualServer | Kind::AcmeAccount);
-    if edits.iter().any(|it| is_deletion(it) && is_needed(it.kind)) {
+    let settings = || config.discovery_sources.iter().flat_map(|it| &it.spec.sites);
+    let is_needed = |edit: &Edit| match edit.kind {
+        Kind::VirtualServer => settings().any(|it| it.virtual_servers.contains(&edit.name)),
+        kind => matches!(kind, Kind::DiscoverySource | Kind::AcmeAccount),
+    };
+    if edits.iter().any(|it| is_deletion(it) && is_needed(it)) {
         return;
     }
     let is_created = |kind, name: &str| {
@@ -127,6 +130,17 @@ pub(crate) fn spare_label_sites(config: &Config, edits: &mut Vec<Edit>) {
         }
         used.insert(resource);
     }
+    // A site from labels does not come back if another one has its domain now, as after a service was renamed.
+    let is_revived = |edit: &Edit| {
+        let EditAction::Put { draft, .. } = &edit.action else { return false };
+        let AnyDraft::Site(site) = &**draft else { return false };
+        let is_taken = |domain| sites.iter().any(|it| it.spec.domains.contains(domain));
+        site.labels.get(LABEL).is_some_and(|it| it == discovery_source::CONTROLLER)
+            && config.sites.get(&site.name).is_none()
+            && !discovery_source::is_edited(&site.name, &site.spec)
+            && site.spec.domains.iter().any(is_taken)
+    };
+    edits.retain(|it| !is_revived(it));
     edits.retain(|it| {
         !is_deletion(it)
             || !(is_created(it.kind, &it.name)

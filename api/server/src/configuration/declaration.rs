@@ -127,6 +127,7 @@ async fn with_warnings(
         plan.warn(warnings(&app, &next, &plan));
         plan.warn(reverts::warnings(&app, [&before.config, &next], &plan));
         plan.warn(unconfirmed::warnings(&before, &actor, &plan));
+        plan.warn(crate::changes::warnings::mesh::of_workloads(&before, &next));
         plan.remove_accepted(|kind, name| Some(next.resource(kind, name)?.labels().clone()));
         scope::limit_plan(&scope, &before.config, &next, &mut plan);
         plan

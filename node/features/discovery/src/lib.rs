@@ -109,7 +109,11 @@ impl Feature for Discovery {
     fn warnings(&self, config: &Config, is_edited: Selector<'_>) -> Vec<Warning> {
         let sources =
             config.discovery_sources.iter().filter(|it| is_edited(Kind::DiscoverySource, &it.name));
-        let revoked = sources.filter_map(|it| sites::warnings::no_longer_allowed(config, &it.name));
+        let revoked = sources.flat_map(|it| {
+            [sites::warnings::no_longer_allowed, sites::warnings::moved]
+                .map(|warn| warn(config, &it.name))
+        });
+        let revoked = revoked.flatten();
         let withdrawn = sites::warnings::withdrawn(config, is_edited);
         revoked.chain(withdrawn).chain(sites::warnings::unprotected(config, is_edited)).collect()
     }
@@ -142,7 +146,7 @@ impl Feature for Discovery {
         state: &'a State,
         nodes: &'a [NodeReport],
     ) -> BoxFuture<'a, Problems> {
-        Box::pin(async move { problems::all(&state.config, nodes) })
+        Box::pin(async move { problems::all(state, nodes) })
     }
 
     fn write_metrics(&self, metrics: &mut Metrics, _state: &State, _status: &NodeStatus) {

@@ -68,7 +68,7 @@ impl Instance {
         let port = port.or(self.port).filter(|it| *it > 0).ok_or_else(|| {
             message!(
                 "discovery.no_port",
-                "its port is unknown; set port in the pool's service, or give a container the label ballast.port"
+                "its port is unknown; set port in the pool's service, or set a container's label ballast.port to a number from 1 to 65535"
             )
         });
         match &self.location {

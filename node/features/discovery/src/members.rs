@@ -46,6 +46,8 @@ pub(crate) struct Members {
     aliases: Aliases,
     is_empty: bool,
     ignored: Vec<Message>,
+    /// The names that the instances that are not ready would have as members.
+    not_ready: Vec<String>,
 }
 
 /// What another entry for the same service can start with.
@@ -157,12 +159,15 @@ impl Members {
 
     /// The ready instances that fit into the pool. Notes why the others do not.
     fn usable(&mut self, service: &PoolService, listing: &Listing) -> Vec<DiscoveredMember> {
-        let is_ready = |it: &&Instance| {
-            it.service == service.service
-                && it.condition == Condition::Ready
-                && service.tags.iter().all(|tag| it.tags.contains(tag))
-        };
-        let mut ready: Vec<_> = listing.instances.iter().filter(is_ready).collect();
+        let selected = listing.instances.iter().filter(|it| {
+            it.service == service.service && service.tags.iter().all(|tag| it.tags.contains(tag))
+        });
+        let (mut ready, others): (Vec<_>, Vec<_>) =
+            selected.partition(|it| it.condition == Condition::Ready);
+        let names = others.iter().filter_map(|it| {
+            Some(format!("{}@{}", it.name, it.address(service.port, self.is_udp).ok()?))
+        });
+        self.not_ready = names.take(service.instance_max_count as usize).collect();
         let current: BTreeSet<_> = self.present.iter().map(|it| &it.instance).collect();
         ready.sort_by_key(|it| (!current.contains(&it.name), &it.name));
         let (mut found, mut addresses, max) =
@@ -171,7 +176,11 @@ impl Members {
         for instance in ready {
             let why = match instance.address(service.port, self.is_udp) {
                 // Draining one of two members with the same address would not drain the server.
-                Ok(address) if addresses.contains(&address) => continue,
+                Ok(address) if addresses.contains(&address) => message!(
+                    "discovery.same_address",
+                    "another instance has its address {address}; a drain of that one does not cover it, so deregister one of them",
+                    address
+                ),
                 Ok(address) if found.len() < max as usize => {
                     addresses.insert(address);
                     let (name, weight) = (instance.name.clone(), instance.weight);
@@ -243,6 +252,7 @@ impl Members {
             member_count: self.present.len(),
             is_empty: self.is_empty,
             is_from_earlier_entry,
+            not_ready: self.not_ready.clone(),
             ignored_count: self.ignored.len(),
             error: self.ignored.first().map(|it| it.text.clone()),
             error_key: self.ignored.first().and_then(|it| it.key.clone()),
@@ -397,6 +407,13 @@ mod tests {
         moved.instances[1].ips = vec![[10, 0, 0, 2].into()];
         members.update(&service, &moved, Instant::now());
         assert_eq!(members.all().iter().map(|it| &*it.instance).collect::<Vec<_>>(), ["a2"]);
+    }
+
+    #[test]
+    fn a_second_instance_at_one_address_is_reported() {
+        let (members, names) =
+            after(&PoolService::new("s", "a"), &[&[("a1", 1, Ready), ("a2", 1, Ready)]]);
+        assert_eq!((&*names, members.status("", "", false).ignored_count), ("a1", 1));
     }
 
     #[test]

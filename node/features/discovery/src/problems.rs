@@ -5,14 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use ballast_api::context::feature::Problems;
 use ballast_model::diagnostic::{DiscoveryProblem, short};
 use ballast_model::status::NodeReport;
-use ballast_model::{Config, Diagnostic, Kind};
+use ballast_model::{Config, Diagnostic, Kind, State};
 
 use crate::sites;
 
 /// Most refused domains in the status.
 const REFUSAL_MAX_COUNT: usize = 50;
 
-pub(crate) fn all(config: &Config, nodes: &[NodeReport]) -> Problems {
+pub(crate) fn all(state: &State, nodes: &[NodeReport]) -> Problems {
+    let config = &state.config;
     let nodes = || nodes.iter().flat_map(|it| &it.status);
     let can_read = |node: &str, source: &str| {
         let mut sources = nodes().filter(|it| it.name == node).flat_map(|it| &it.discovery);
@@ -28,6 +29,7 @@ pub(crate) fn all(config: &Config, nodes: &[NodeReport]) -> Problems {
                 node: node.clone(),
                 error: short(error),
                 relayed_by: source.relayed_by.clone().filter(|it| can_read(it, &source.name)),
+                has_no_members: source.services.iter().all(|it| it.member_count == 0),
             };
             causes.push(Diagnostic::from(problem).with_error_key(source.error_key.as_deref()));
         }
@@ -76,7 +78,9 @@ pub(crate) fn all(config: &Config, nodes: &[NodeReport]) -> Problems {
     let mut refusals = if claims.is_empty() {
         Vec::new()
     } else {
-        sites::plan(config, (&claims, &BTreeSet::new()), |_, _| false).refusals
+        let mut plan = sites::plan(config, (&claims, &BTreeSet::new()), |_, _| false);
+        sites::pending::hold(state, &claims, &mut plan);
+        plan.refusals
     };
     refusals.extend(
         unused.into_iter().filter(|it| claims.iter().any(|claim| claim.0.service == it.service)),

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ballast_api::base::controlled::{LABEL, SUSPENDED};
 use ballast_api::base::crypto::random_id;
 use ballast_model::discovery::{DiscoveryStatus, SiteClaim};
+use ballast_model::plan::Guarded;
 use ballast_model::resource::Labels;
 use ballast_model::spec::discovery_source::{CONTROLLER, DiscoveryType, LabelSites, is_edited};
 use ballast_model::spec::site::{ANY_DOMAIN, covers};
@@ -17,6 +18,7 @@ use ballast_model::{
 };
 
 pub(crate) mod managed;
+pub(crate) mod pending;
 pub(crate) mod task;
 pub(crate) mod warnings;
 
@@ -90,6 +92,7 @@ pub(crate) fn plan(
         Plan::default(),
         BTreeMap::<&String, &String>::new(),
     );
+    let guarded = config.guarded();
     for (claim, source) in claims {
         let Some(settings) = settings_of(source) else { continue };
         if is_served_by_other_site(config, claim, source, settings) {
@@ -102,7 +105,7 @@ pub(crate) fn plan(
         });
         let owner = owners.get(&claim.domain).filter(|it| **it != &claim.service);
         let why = refusal(config, claim, settings, is_shared)
-            .or_else(|| bypass(config, &claim.service, source))
+            .or_else(|| bypass((config, &guarded), &claim.service, source))
             .or_else(|| owner.map(|it| taken(&claim.domain, Kind::Site, it)));
         if let Some(why) = why {
             plan.refusals.push(Refusal {
@@ -282,19 +285,20 @@ fn refusal(
 }
 
 /// Refuses a new site for containers that are already served through a pool, where they may be protected. An existing site
-/// is refused only if it has no protections and that pool's site has some.
-fn bypass(config: &Config, service: &str, source: &str) -> Option<Message> {
+/// is refused only if it has no access controls of its own, and lacks one that stands before that pool.
+fn bypass(
+    (config, guarded): (&Config, &[Guarded]),
+    service: &str,
+    source: &str,
+) -> Option<Message> {
     let claimed = PoolService::new(source, service);
     let is_same = |it: &PoolService| config.is_same_service(it, &claimed);
     let is_new = config.pools.get(service).is_none();
-    let is_open = config.sites.get(service).is_none_or(|it| it.spec.protections.is_empty());
-    // By its own pool, a route or a rollout.
-    let is_protected = |pool: &str| {
-        let protected = config.sites.iter().filter(|it| !it.spec.protections.is_empty());
-        protected
-            .flat_map(|it| it.spec.references())
-            .any(|it| it.target.kind == Kind::Pool && it.target.name == pool)
-    };
+    let site = config.sites.get(service).map(|it| &it.spec);
+    let is_open = !site.is_some_and(SiteSpec::has_guards);
+    let shared = site.map(|it| config.shared_guards(it)).unwrap_or_default();
+    let is_protected =
+        |pool: &str| guarded.iter().any(|it| it.pools.contains(pool) && it.exceeds(&shared));
     let is_used = |pool: &str| {
         !config.referrers(&ResourceRef { kind: Kind::Pool, name: pool.to_owned() }).is_empty()
     };
@@ -327,8 +331,8 @@ fn bypass(config: &Config, service: &str, source: &str) -> Option<Message> {
         ),
         false => message!(
             "discovery.service_protected",
-            "a site with protections serves its containers through {resource}, and a second site would bypass them; remove the \
-             label ballast.domains",
+            "a site or virtual server with access controls serves its containers through {resource}, and a second site would \
+             bypass those; remove the label ballast.domains",
             resource
         ),
     })

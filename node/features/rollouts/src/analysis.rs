@@ -41,6 +41,9 @@ const INCIDENT_LIMITS: (f64, u32) = (0.01, 100);
 pub(crate) struct Counts {
     pub(crate) request_count: u64,
     pub(crate) error_count: u64,
+    /// Attempts that failed at a member, and were retried. Requests that cannot be repeated would fail there.
+    #[serde(default)]
+    pub(crate) retry_count: u64,
     /// Responses with a 4xx status.
     #[serde(default)]
     pub(crate) refused_count: u64,
@@ -77,13 +80,11 @@ pub(crate) fn decide_step(
     settings: &RolloutSettings,
     [whole, recent, incidents]: [&Sample; 3],
 ) -> (Verdict, Sample) {
-    let [stable, canary] = [(whole.stable, incidents.stable), (whole.canary, incidents.canary)]
-        .map(|(all, part)| all.combine(&part, u64::saturating_sub));
-    let rest = Sample { stable, canary, ..*whole };
+    let rest = whole.without(incidents);
     let limits =
         (settings.max_error_increase_percent / 100.0, settings.max_latency_increase_percent);
-    let is_normal =
-        canary.request_count < incidents.canary.request_count && !rest.is_worse(limits, PASS_Z);
+    let is_normal = rest.canary.request_count < incidents.canary.request_count
+        && !rest.is_worse(limits, PASS_Z);
     let whole = if is_normal { *whole } else { rest };
     match (decide(settings, &whole), decide(settings, recent)) {
         (Verdict::Pass | Verdict::Wait, failed @ (Verdict::TooManyErrors | Verdict::TooSlow)) => {
@@ -127,6 +128,13 @@ impl Sample {
         self.canary = self.canary.combine(&other.canary, u64::saturating_add);
     }
 
+    /// The sample without a `part` of it.
+    pub(crate) fn without(&self, part: &Self) -> Self {
+        let [stable, canary] = [(self.stable, part.stable), (self.canary, part.canary)]
+            .map(|(all, part)| all.combine(&part, u64::saturating_sub));
+        Self { stable, canary, ..*self }
+    }
+
     /// Adds `slice` if the stable pool was clearly worse than the canary during it.
     pub(crate) fn add_if_incident(&mut self, slice: &Self) {
         let swapped = Self { stable: slice.canary, canary: slice.stable, ..*slice };
@@ -165,18 +173,24 @@ impl Sample {
         comparison
     }
 
-    /// The sample as it is, with 4xx responses as errors, and with 3xx responses too. Each has the limit for its errors.
-    fn levels(&self, error_limit: f64) -> [(Self, f64); 3] {
+    /// The sample as it is, with 4xx responses as errors, with 3xx responses too, and with retries as failed requests. Each
+    /// has the limit for its errors.
+    fn levels(&self, error_limit: f64) -> [(Self, f64); 4] {
         let with = |sample: &Self, count: fn(&Counts) -> u64| {
             let [stable, canary] = [sample.stable, sample.canary]
                 .map(|it| Counts { error_count: it.error_count.saturating_add(count(&it)), ..it });
             Self { stable, canary, ..*sample }
         };
-        let refusals = with(self, |it| it.refused_count);
+        let (refusals, mut attempts) =
+            (with(self, |it| it.refused_count), with(self, |it| it.retry_count));
+        for pool in [&mut attempts.stable, &mut attempts.canary] {
+            pool.request_count = pool.request_count.saturating_add(pool.retry_count);
+        }
         [
             (*self, error_limit),
             (refusals, error_limit.max(REFUSAL_LIMIT)),
             (with(&refusals, |it| it.redirect_count), error_limit.max(REDIRECT_LIMIT)),
+            (attempts, error_limit),
         ]
     }
 
@@ -226,6 +240,7 @@ impl Counts {
         Self {
             request_count: operation(self.request_count, other.request_count),
             error_count: operation(self.error_count, other.error_count),
+            retry_count: operation(self.retry_count, other.retry_count),
             refused_count: operation(self.refused_count, other.refused_count),
             redirect_count: operation(self.redirect_count, other.redirect_count),
             buckets: std::array::from_fn(|i| operation(self.buckets[i], other.buckets[i])),
@@ -239,6 +254,7 @@ impl Counts {
             (self.request_count, self.error_count);
         (measurement.client_error_count, measurement.redirect_count) =
             (self.refused_count, self.redirect_count);
+        measurement.retry_count = self.retry_count;
         measurement.average_us = self.average_us() as u64;
         measurement
     }

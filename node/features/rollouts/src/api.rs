@@ -166,7 +166,7 @@ fn bypass<'a>(
     site: &SiteSpec,
     pools: [&String; 2],
 ) -> Option<&'a Resource<PoolSpec>> {
-    let canary = config.pools.get(pools[1]).filter(|_| !site.protections.is_empty())?;
+    let canary = config.pools.get(pools[1]).filter(|_| site.has_guards())?;
     let is_container = |it: &&PoolService| {
         config.discovery_sources.get(&it.source).is_some_and(|it| it.spec.sites.is_some())
     };

@@ -54,7 +54,7 @@ async fn check(app: &App, change: &ProvisionalChange) {
     let snapshot = app.snapshot();
     let config = &snapshot.state.config;
     let affected = affected_by(config, change.touched().collect());
-    let (mut obstacle, mut sum) = (None, Sample::default());
+    let (mut has_all_reports, mut sum) = (true, Sample::default());
     let (history, at_s) = (app.store.history().await, change.at_ms / 1_000);
     let undone = snapshot.state.cluster.undone.iter().filter_map(|undone| {
         let made = history.records().rev().find(|it| it.index == undone.index)?;
@@ -73,16 +73,19 @@ async fn check(app: &App, change: &ProvisionalChange) {
         let own = own.chain(rollouts.iter().filter(|it| it.0 == *resource).map(|it| it.1.clone()));
         let before = periods::baseline(at_s, &own.collect::<Vec<_>>());
         let (periods, has_all_nodes) = periods::read(app, config, resource, (before, at_s)).await;
-        obstacle = obstacle.or((!has_all_nodes).then_some((CheckFailure::SilentNode, None)));
+        has_all_reports &= has_all_nodes;
         let mut edits = change.rollback_edits().iter().filter(|it| it.resource() == *resource);
         let is_narrowed = edits.any(|it| is_narrowed(config, it));
         sum.add(&periods.sample());
         measured.push((resource.clone(), Periods { is_narrowed, ..periods }));
     }
     let nodes = reports(app, config).await;
-    let obstacle = obstacles::find(app, (config, &nodes), change, (&affected, &sum)).or(obstacle);
+    let obstacle = obstacles::find(app, (config, &nodes), change, (&affected, &sum))
+        .or((!has_all_reports).then_some((CheckFailure::SilentNode, None)));
     let dead_pool = obstacles::dead_rollback_target(config, change, &nodes);
     let is_last = app.store.confirmable_for(change.index).is_some_and(|it| it <= LAST_CHECK);
+    // The requests of a node that does not report may have succeeded.
+    let is_cut_off = has_all_reports && measured.iter().any(|it| it.1.is_cut_off());
     let index = change.index;
     let confirm = CommandBody::Confirm { change: index };
     let (body, note) = match (
@@ -101,7 +104,9 @@ async fn check(app: &App, change: &ProvisionalChange) {
         // The status asks for a decision meanwhile.
         (Err(_), Some(_)) if !is_last => return,
         (Err(failed), _)
-            if is_last || matches!(failed.cause, CheckFailure::Errors | CheckFailure::Latency) =>
+            if is_last
+                || is_cut_off
+                || matches!(failed.cause, CheckFailure::Errors | CheckFailure::Latency) =>
         {
             (
                 app.snapshot().state.undo_command(index, Some(&failed)),
@@ -242,8 +247,20 @@ fn judge(
     let cached_count: u64 = measured.iter().map(|it| it.1.after.cached_count).sum();
     let is_undecided = decide(&settings, &sum) != Verdict::Pass
         || sum.canary.request_count.saturating_sub(cached_count) < UNCACHED_MIN_COUNT;
-    let cause = obstacle.or(is_undecided.then_some((CheckFailure::Inconclusive, None)));
-    cause.map_or(Ok(()), |(cause, pool)| Err(failed(cause, pool.as_ref(), &evidence)))
+    if let Some((cause, pool)) = obstacle {
+        return Err(failed(cause, pool.as_ref(), &evidence));
+    }
+    if !is_undecided {
+        return Ok(());
+    }
+    // If the others would pass without one site, its own measurements are the evidence.
+    let doubtful = measured.iter().find(|it| {
+        decide(&settings, &sum) != Verdict::Pass
+            && decide(&settings, &sum.without(&it.1.sample())) == Verdict::Pass
+    });
+    let (resource, evidence) =
+        doubtful.map_or((None, evidence), |it| (Some(&it.0), it.1.evidence()));
+    Err(failed(CheckFailure::Inconclusive, resource, &evidence))
 }
 
 #[cfg(test)]
@@ -329,6 +346,49 @@ mod tests {
                 (is_narrowed, is_narrowed)
             );
         }
+    }
+
+    #[test]
+    fn the_only_requests_to_a_reliable_site_fail_the_check_however_few() {
+        for (before, failed_count, has_collapsed) in [
+            ([67, 0, 0], 1, true),
+            ([9, 0, 0], 2, true),
+            ([9, 0, 0], 1, false),
+            ([60, 30, 0], 2, false),
+        ] {
+            let (before, after) = (minute(before), minute([0, failed_count, 0]));
+            let periods = Periods { before, after, duration_s: 60, is_narrowed: false };
+            assert_eq!(periods.has_collapsed(), has_collapsed, "{periods:?}");
+        }
+    }
+
+    #[test]
+    fn a_busy_site_without_its_domain_is_cut_off_once_the_nodes_have_sampled_it() {
+        for (duration_s, success_count, is_cut_off) in
+            [(60, 0, true), (5, 0, false), (60, 1, false)]
+        {
+            let (before, after) = (minute([1_000, 0, 0]), minute([success_count, 0, 0]));
+            assert_eq!(
+                Periods { before, after, duration_s, is_narrowed: true }.is_cut_off(),
+                is_cut_off
+            );
+        }
+    }
+
+    #[test]
+    fn an_inconclusive_check_names_the_site_that_is_in_doubt() {
+        let measured = [("busy", [780, 0, 0], [780, 0, 0]), ("quiet", [17, 0, 0], [13, 0, 4])];
+        let measured = measured.map(|(name, before, after)| {
+            let (before, after) = (minute(before), minute(after));
+            let site = ResourceRef { kind: Kind::Site, name: name.to_owned() };
+            (site, Periods { before, after, duration_s: 60, is_narrowed: false })
+        });
+        let failed = judge(&measured, 120, None).unwrap_err();
+        assert_eq!(
+            (failed.cause, failed.comparison.canary.request_count),
+            (CheckFailure::Inconclusive, 17)
+        );
+        assert_eq!(failed.resource.unwrap().name, "quiet");
     }
 
     #[test]

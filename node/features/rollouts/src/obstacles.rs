@@ -71,7 +71,15 @@ pub(crate) fn find(
             return Some(CheckFailure::Discovery);
         }
         let is_down = nodes().any(|it| is_down_or_failing(&pool.name, it));
-        if is_down && is_needed {
+        let has_new_members = before.is_none_or(|it| {
+            let (old, new) = (&it.spec, &pool.spec);
+            old.members != new.members
+                || old.dns_members != new.dns_members
+                || old.services != new.services
+        });
+        let is_broken =
+            has_new_members && nodes().any(|it| has_broken_member(&pool.name, it, change.at_ms));
+        if (is_down || is_broken) && is_needed {
             return Some(CheckFailure::Unavailable);
         }
         if is_untried(&pool.name, &nodes()) {
@@ -146,6 +154,18 @@ fn is_down_or_failing(pool: &str, node: &NodeStatus) -> bool {
             && enabled.all(|it| {
                 it.diagnostic.is_some() || is_recent && it.failures_in_row >= FAILURE_MIN_COUNT
             })
+}
+
+/// Whether an enabled member has never responded, and has failed requests since `since_ms`. Retries hide that from clients
+/// whose requests can be repeated.
+fn has_broken_member(pool: &str, node: &NodeStatus, since_ms: u64) -> bool {
+    node.members.iter().any(|it| {
+        it.pool == pool
+            && it.admin_state == AdminState::Enabled
+            && it.responses.count == 0
+            && it.failures_in_row >= FAILURE_MIN_COUNT
+            && it.last_error.as_ref().is_some_and(|it| it.at_ms >= since_ms)
+    })
 }
 
 /// Each affected site or virtual server with each pool that it sends requests to.

@@ -22,6 +22,8 @@ const RECENT_MIN_S: u64 = 60;
 pub(crate) const SEARCH_S: u64 = 30 * 60;
 /// Of the time after the change, at most the latest hour is read.
 const AFTER_MAX_S: u64 = 60 * 60;
+/// By this time after a change, every node has sampled a whole step of the history that follows it.
+const CUT_OFF_MIN_S: u64 = 3 * SAMPLE_INTERVAL_S as u64;
 /// With fewer requests, the period before the change says nothing.
 const BEFORE_MIN_COUNT: u64 = 100;
 /// With fewer expected successes, a drop in the traffic may be chance.
@@ -32,6 +34,8 @@ const SILENT_MIN_COUNT: f64 = 5.0;
 const NARROWED_MIN_SHARE: f64 = 0.9;
 /// On a quiet site, this many requests show a change from mostly successes to none.
 const QUIET_MIN_COUNT: u64 = 3;
+/// Fewer requests show that too, if the earlier share of successes makes their failure this unlikely.
+const QUIET_MAX_CHANCE: f64 = 0.02;
 /// With fewer requests, a step of the history does not show the usual error rate.
 const STEP_MIN_COUNT: u64 = 20;
 /// How far the share of errors in a step must exceed the usual one to be an incident.
@@ -82,15 +86,29 @@ impl Periods {
             && after.success_count == 0
     }
 
-    /// Whether clearly fewer requests succeed than before. Clients that are refused or cut off cause no errors.
-    pub(crate) fn has_collapsed(&self) -> bool {
+    /// Whether the change took away a domain, an address or a port, and with it all of a steady traffic.
+    pub(crate) fn is_cut_off(&self) -> bool {
+        self.is_narrowed
+            && self.duration_s >= CUT_OFF_MIN_S
+            && self.expected_success_count() >= EXPECTED_MIN_COUNT
+            && self.after.success_count == 0
+    }
+
+    fn expected_success_count(&self) -> f64 {
         let rate = self.before.success_count as f64 / self.before.sampled_s.max(1) as f64;
         // What was deleted is no longer sampled.
-        let expected = rate * self.after.sampled_s.max(self.duration_s / 2) as f64;
-        let Self { before, after, .. } = self;
+        rate * self.after.sampled_s.max(self.duration_s / 2) as f64
+    }
+
+    /// Whether clearly fewer requests succeed than before. Clients that are refused or cut off cause no errors.
+    pub(crate) fn has_collapsed(&self) -> bool {
+        let (Self { before, after, .. }, expected) = (self, self.expected_success_count());
         let has_stopped = |count: fn(&Period) -> u64| {
-            count(before) > before.counts.request_count / 2
-                && after.counts.request_count >= QUIET_MIN_COUNT
+            let (earlier, later) = (before.counts.request_count, after.counts.request_count);
+            // Laplace's rule of succession gives the chance that one request fails.
+            let chance = 1.0 - (count(before) + 1) as f64 / (earlier + 2) as f64;
+            count(before) > earlier / 2
+                && (later >= QUIET_MIN_COUNT || chance.powf(later as f64) < QUIET_MAX_CHANCE)
                 && count(after) == 0
         };
         let mut least = expected / 2.0;
@@ -235,6 +253,7 @@ fn add_up(columns: &Columns, is_http: bool, has_step: impl Fn(usize) -> bool) ->
     let counts = Counts {
         request_count: success_count + error_count + responses(&["4xx"]),
         error_count,
+        retry_count: 0,
         refused_count: responses(&["4xx"]),
         redirect_count: responses(&["3xx"]),
         buckets: std::array::from_fn(|it| {

@@ -15,7 +15,7 @@ use ballast_model::discovery::DiscoveryStatus;
 use ballast_model::spec::site::rollout::Rollout;
 use ballast_model::status::MemberStatus;
 use ballast_model::{AdminState, Config, NodeRole, PoolSpec};
-use ballast_telemetry::{CounterRegistry, FailureReason};
+use ballast_telemetry::{CounterRegistry, FailureReason, RetryKind};
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
@@ -184,6 +184,9 @@ impl Windows {
         Counts {
             request_count: outcomes.count + unserved,
             error_count: outcomes.failed_count + unserved,
+            // A member may close an idle connection at any time.
+            retry_count: totals.retries.iter().sum::<u64>()
+                - totals.retries[RetryKind::StaleConnection as usize],
             refused_count: totals.responses[3],
             redirect_count: totals.responses[2],
             buckets: totals.response.buckets,

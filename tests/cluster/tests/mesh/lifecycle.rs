@@ -313,6 +313,56 @@ async fn a_plan_warns_if_it_renames_a_site_together_with_its_rule() -> Result<()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_plan_warns_of_a_split_to_an_empty_pool_and_of_a_new_port() -> Result<()> {
+    let shop = Shop::on_one_node().await?;
+    let (client, options) = (shop.cluster.client(), PlanOptions::default());
+    for (percent, warns) in [(0, false), (5, true)] {
+        let pools = json!([{ "pool": "orders", "percent": 100 - percent }, { "pool": "next", "percent": percent }]);
+        let rule = json!({ "name": "split", "action": { "split": { "pools": pools } } });
+        let file = json!({
+            "pools": [{ "name": "next", "spec": {} }],
+            "policies": [{ "name": "canary", "spec": { "rules": [rule] } }],
+            "mesh_services": [{ "name": "orders", "spec": { "pools": ["orders", "next"], "policies": ["canary"] } }],
+        });
+        let planned = json!(client.plan(&file, &options).await?).to_string();
+        ensure!(planned.contains("mesh_pool_empty") == warns, "{planned}");
+    }
+    let file = super::declaration(shop.ports, shop.cluster.nodes[0].host().free_port()?, 3_600);
+    let planned = json!(client.plan(&file, &options).await?).to_string();
+    ensure!(planned.contains("mesh_port_changed"), "{planned}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_enabled_workload_gets_no_calls_on_the_health_from_before_its_drain() -> Result<()> {
+    let shop = Shop::on_one_node().await?;
+    // Only the enable causes a second check.
+    let spec = json!({ "type": "http", "interval_ms": 300_000, "rise": 1, "fall": 1 });
+    let file = json!({
+        "monitors": [{ "name": "rare", "spec": spec }],
+        "pools": [{ "name": "orders", "spec": { "monitors": ["rare"] } }],
+    });
+    shop.cluster.apply(&file).await?;
+    let (client, (sidecar, origin)) = (shop.cluster.client(), &shop.orders[0]);
+    for status in [None, Some(503)] {
+        shop.cluster
+            .ctl()
+            .run(["mesh", "drain", "orders", "orders-1", "--wait", "--force"])
+            .await?;
+        let load = post(&shop, shop.url("/echo")).await?;
+        origin.force_status(status).await?;
+        client.enable_workload("orders", "orders-1").await?;
+        if status.is_some() {
+            sidecar.wait_for_state(&shop.cluster, WorkloadState::Unhealthy).await?;
+        } else {
+            origin.wait_for_requests(origin.request_count().await? + 20, LIMIT).await?;
+        }
+        ensure_no_loss(load).await?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_revocation_that_misses_a_caller_of_the_same_name_fails() -> Result<()> {
     let mut shop = Shop::on_one_node().await?;
     let mut twin =

@@ -16,7 +16,7 @@ struct Feed {
     shop: Shop,
     sidecar: Sidecar,
     address: SocketAddr,
-    _origin: Origin,
+    origin: Origin,
     _caller: Sidecar,
 }
 
@@ -43,7 +43,7 @@ impl Feed {
         let address = caller.local(port);
         wait_for("a connection to the port", LIMIT, async || connect_to_db(address).await.is_ok())
             .await?;
-        Ok(Self { shop, sidecar, address, _origin: origin, _caller: caller })
+        Ok(Self { shop, sidecar, address, origin, _caller: caller })
     }
 
     /// Waits until the pool of orders has only its first two workloads, and the port still has the third.
@@ -105,6 +105,30 @@ async fn a_replica_serves_its_further_port_and_is_no_problem() -> Result<()> {
     let is_quiet =
         |it: &ClusterStatus| it.diagnostics.iter().all(|it| it.code != "mesh_workload_unhealthy");
     feed.shop.cluster.wait_for_status("no problem", LIMIT, is_quiet).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_promoted_replica_keeps_its_further_port_while_its_checks_count_up() -> Result<()> {
+    let feed = Feed::start().await?;
+    feed.origin.force_status(Some(404)).await?;
+    // The promotion then lasts longer than the test.
+    let mut role = monitor("role", " 200 ", true);
+    (role["spec"]["rise"], role["spec"]["interval_ms"]) = (100.into(), 2_000.into());
+    let file = json!({
+        "monitors": [role, monitor("works", "HTTP/1", false)],
+        "pools": [{ "name": "orders", "spec": { "monitors": ["role", "works"] } }],
+    });
+    feed.shop.cluster.apply(&file).await?;
+    feed.expect_only_the_port().await?;
+    feed.origin.force_status(None).await?;
+    wait_for("the second check after the promotion", LIMIT, async || {
+        let workloads =
+            feed.shop.cluster.client().mesh_status().await.unwrap_or_default().workloads;
+        let mut reasons = workloads.iter().flat_map(|it| &it.health_reason);
+        reasons.any(|it| it.contains("of 100 checks passed") && !it.contains("; 1 of 100"))
+    })
+    .await?;
+    connect_to_db(feed.address).await.map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

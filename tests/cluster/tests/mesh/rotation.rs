@@ -45,7 +45,11 @@ async fn intermediate(lab: &Lab, extension: &str) -> Result<MeshCaRequest> {
     command.args(["-c", &script]).current_dir(&directory);
     process::run(command, LIMIT).await?;
     let read = |name| std::fs::read_to_string(directory.join(name)).ok();
-    Ok(MeshCaRequest { certificate_pem: read("ca.pem"), private_key_pem: read("ca.key") })
+    Ok(MeshCaRequest {
+        certificate_pem: read("ca.pem"),
+        private_key_pem: read("ca.key"),
+        generate: false,
+    })
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -126,8 +130,11 @@ async fn an_intermediate_ca_takes_over_and_stopped_workloads_can_return() -> Res
     absent.wait_for_state(&shop.cluster, WorkloadState::Healthy).await?;
     wait_for_status(&shop.orders_url(&absent, "/"), &[], "200").await?;
 
+    let error = client.rotate_mesh_ca(&MeshCaRequest::default()).await.err();
+    ensure!(format!("{error:?}").contains("own_mesh_ca"), "{error:?}");
+
     // Its old record does not hold up the next rotation.
-    client.rotate_mesh_ca(&MeshCaRequest::default()).await?;
+    client.rotate_mesh_ca(&MeshCaRequest { generate: true, ..MeshCaRequest::default() }).await?;
     let rotation = wait_for_step(&shop.cluster, MeshCaStep::Switched).await?;
     ensure!(rotation.stopped_workloads.is_empty(), "{rotation:?}");
     ensure_no_loss(load).await

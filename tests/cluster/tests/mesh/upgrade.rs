@@ -333,7 +333,7 @@ async fn an_upgrade_closes_an_idle_connection_of_the_application_only_with_a_res
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_status_reports_a_configuration_that_cannot_be_stored_until_it_is() -> Result<()> {
-    let db = Database::start().await?;
+    let mut db = Database::start().await?;
     // A file cannot replace a directory.
     let stored = db.caller.host().dir()?.join("sidecar/configuration.json");
     wait_for("the first configuration", LIMIT, async || {
@@ -344,6 +344,10 @@ async fn the_status_reports_a_configuration_that_cannot_be_stored_until_it_is() 
     let is_reported =
         |it: &ClusterStatus| it.problems.iter().any(|it| it.contains("an older configuration"));
     db.cluster.wait_for_status("the failed write", LIMIT, is_reported).await?;
+    db.caller.upgrade(LIMIT).await?;
+    let failure_count = || db.caller.log().matches("an older configuration").count();
+    wait_for("the new process to try the write", LIMIT, async || failure_count() > 1).await?;
+    db.cluster.wait_for_status("its failed write", LIMIT, is_reported).await?;
     std::fs::remove_dir(&stored)?;
     db.cluster.wait_for_status("the next write", LIMIT, |it| !is_reported(it)).await?;
     ensure!(stored.is_file());

@@ -114,7 +114,7 @@ async fn a_check_rolls_back_a_quiet_route_whose_requests_all_fail() -> Result<()
             }
         }
         let problems = shop.cluster.status().await.map(|it| it.problems).unwrap_or_default();
-        problems.iter().any(|it| it.contains("rolled back, because all members of pools/"))
+        problems.iter().any(|it| it.contains("rolled back, because members of pools/"))
     })
     .await
 }
@@ -160,7 +160,7 @@ async fn expect_rollback_for_pool(change: impl FnOnce(&mut Value)) -> Result<()>
     (options.confirm_within_ms, options.write.auto_confirm) = (Some(60_000), true);
     shop.cluster.client().apply_with(&shop.file, &options).await?;
     let is_reported = |it: &ClusterStatus| {
-        it.problems.iter().any(|it| it.contains("rolled back, because all members of pools/"))
+        it.problems.iter().any(|it| it.contains("rolled back, because members of pools/"))
     };
     shop.cluster.wait_for_status("the rollback", LIMIT, is_reported).await?;
     ensure!(load.take().error_percent() == 0.0);

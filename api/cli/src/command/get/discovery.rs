@@ -33,9 +33,10 @@ pub(super) fn render(status: &Value, colours: bool) -> String {
         let (available, error) = (seen.available.join(","), seen.error.unwrap_or_default());
         nodes.row(vec![name.into(), state, available.into(), error.into()]);
         for it in seen.services {
-            let note = it
-                .error
-                .unwrap_or_else(|| if it.is_empty { "no healthy instance" } else { "" }.to_owned());
+            let cause = it.error.or_else(|| it.is_empty.then(|| "no healthy instance".to_owned()));
+            let not_ready = (!it.not_ready.is_empty())
+                .then(|| format!("not ready: {}", it.not_ready.join(", ")));
+            let note = cause.into_iter().chain(not_ready).collect::<Vec<_>>().join("; ");
             let count = it.member_count.to_string();
             used.row(vec![
                 it.pool.into(),

@@ -26,6 +26,9 @@ pub(crate) enum Ca {
         /// PEM file with its private key [default: the certificate's file]
         #[arg(long, value_name = "FILE", requires = "certificate")]
         key: Option<PathBuf>,
+        /// Allow a generated CA to replace your own
+        #[arg(long, conflicts_with = "certificate")]
+        generate: bool,
         /// How long to wait, in seconds; the rotation continues afterward
         #[arg(long, value_name = "SECONDS", default_value_t = 60)]
         wait_timeout_s: u32,
@@ -46,12 +49,13 @@ impl Ca {
         let mut is_late = false;
         match self {
             Self::Status => {}
-            Self::Rotate { certificate, key, wait_timeout_s } => {
+            Self::Rotate { certificate, key, generate, wait_timeout_s } => {
                 let [certificate_pem, private_key_pem] =
                     [certificate, key].map(|it| it.as_deref().map(read));
                 let request = MeshCaRequest {
                     certificate_pem: certificate_pem.transpose()?,
                     private_key_pem: private_key_pem.transpose()?,
+                    generate,
                 };
                 client.rotate_mesh_ca(&request).await?;
                 is_late =

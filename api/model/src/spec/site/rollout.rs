@@ -111,6 +111,9 @@ pub struct PoolMeasurement {
     pub request_count: u64,
     /// Requests that got a 5xx status or a gRPC server error, were cut short, or found no member.
     pub error_count: u64,
+    /// Attempts that failed at a member, and were retried.
+    #[field(omit_default)]
+    pub retry_count: u64,
     /// Requests that got a 4xx status.
     pub client_error_count: u64,
     /// Requests that got a 3xx status.

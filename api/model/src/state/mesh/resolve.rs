@@ -242,7 +242,7 @@ fn members(
     workloads.retain(|(_, address)| addresses.insert(*address));
     let has_standby = workloads.iter().any(|(it, _)| it.registration.standby);
     let members = workloads.into_iter().map(|(workload, address)| {
-        let admin_state = match workload.drained {
+        let admin_state = match workload.is_out_of_service() {
             _ if is_closed(workload) => AdminState::ForcedOffline,
             true => AdminState::Disabled,
             false => AdminState::Enabled,

@@ -1,8 +1,78 @@
-//! Warns of a change that nodes and sidecars cannot apply at the same moment.
+//! Warns of changes that would fail calls in the service mesh, or cut its sidecars off from the cluster.
 
+use std::collections::BTreeSet;
+
+use ballast_model::mesh::WorkloadState;
 use ballast_model::plan::Warning;
 use ballast_model::spec::mesh_service::SITE_CALLER;
-use ballast_model::{Config, Kind, Spec, message};
+use ballast_model::{Action, Config, Kind, MeshServiceSpec, Spec, State, message};
+
+/// The warnings that depend on the workloads that are running `now`.
+pub(crate) fn of_workloads(now: &State, next: &Config) -> Vec<Warning> {
+    if !now.mesh.workloads.values().any(|it| it.state().is_running()) {
+        return Vec::new();
+    }
+    let mut warnings = empty_targets(now, next);
+    if let Some((old, new)) = now.config.mesh().zip(next.mesh())
+        && old.spec.port != new.spec.port
+    {
+        let message = message!(
+            "warning.mesh_port_changed",
+            "running sidecars get no more updates or certificates unless their --server lists port {new}; add it beside port {old} first",
+            old = old.spec.port,
+            new = new.spec.port
+        );
+        warnings.push(Warning::about("mesh_port_changed", Kind::Mesh, &new.name, message));
+    }
+    warnings
+}
+
+/// Whether a workload can take the calls to `pool`.
+pub(crate) fn has_workload(state: &State, pool: &str) -> bool {
+    let workloads = state.mesh.workloads.values();
+    let mut healthy =
+        workloads.filter(|it| it.state() == WorkloadState::Healthy && !it.is_out_of_service());
+    healthy.any(|it| it.memberships(&state.config).any(|it| it.pool == pool))
+}
+
+/// One warning for each pool without a workload that the policies of an existing service start to send calls to.
+fn empty_targets(now: &State, next: &Config) -> Vec<Warning> {
+    let mut warnings = Vec::new();
+    for service in next.mesh_services.iter().filter(|it| !it.spec.policies.is_empty()) {
+        let Some(before) = now.config.mesh_services.get(&service.name) else { continue };
+        let (old, new) = (targets(&now.config, &before.spec), targets(next, &service.spec));
+        for pool in new.difference(&old).filter(|it| !has_workload(now, it)) {
+            let message = message!(
+                "warning.mesh_pool_empty",
+                "its policies send calls to pool {pool}, which has no healthy workload, so those calls will fail; start a sidecar \
+                 with --pool {pool} first",
+                pool
+            );
+            let warning =
+                Warning::about("mesh_pool_empty", Kind::MeshService, &service.name, message);
+            warnings.push(warning.naming(Kind::Pool, pool));
+        }
+    }
+    warnings
+}
+
+/// The pools that the policies of `service` send calls to.
+fn targets<'a>(config: &'a Config, service: &MeshServiceSpec) -> BTreeSet<&'a str> {
+    let policies = service.policies.iter().filter_map(|it| config.policies.get(it));
+    let mut pools = BTreeSet::new();
+    for rule in policies.flat_map(|it| &it.spec.rules) {
+        match &rule.action {
+            Action::Pool(pool) => pools.extend([pool.as_str()]),
+            Action::Split(split) => {
+                pools.extend(
+                    split.pools.iter().filter(|it| it.percent > 0).map(|it| it.pool.as_str()),
+                );
+            }
+            _ => {}
+        }
+    }
+    pools
+}
 
 /// One warning for each new site that takes a domain from another, together with that site's place in a mesh service's rules.
 pub(crate) fn renamed_sites(now: &Config, next: &Config) -> Vec<Warning> {

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use axum::http::Method;
-use ballast_model::mesh::WorkloadState;
 use ballast_model::{Command, CommandBody, Config, FieldError, Problem, Snapshot, State, message};
 
 use super::{Rehearsal, Rehearsed, refused_for, rehearse_on};
 use crate::base::controlled;
 use crate::base::failure::{Answer, Failure};
+use crate::changes::warnings::mesh::has_workload;
 use crate::changes::{capacity, released};
 use crate::context::call::Call;
 use crate::scope;
@@ -71,22 +71,14 @@ pub(super) async fn run(
 
 /// Refuses to put an empty pool before the one that serves a mesh service's calls. They would fail until the sidecars had moved.
 fn check_first_pools(before: &State, after: &Config) -> Answer<()> {
-    let has_workload = |pool: &String| {
-        let mut healthy = before
-            .mesh
-            .workloads
-            .values()
-            .filter(|it| it.state() == WorkloadState::Healthy && !it.drained);
-        healthy.any(|it| it.memberships(&before.config).any(|it| it.pool == pool))
-    };
     for service in after.mesh_services.iter() {
         let old =
             before.config.mesh_services.get(&service.name).and_then(|it| it.spec.pools.first());
         if let Some((old, new)) = old.zip(service.spec.pools.first())
             && old != new
             && service.spec.pools.contains(old)
-            && has_workload(old)
-            && !has_workload(new)
+            && has_workload(before, old)
+            && !has_workload(before, new)
         {
             let detail = message!(
                 "mesh.first_pool_empty",

@@ -11,11 +11,13 @@ use axum::{Json, Router};
 use ballast_api::context::app::App;
 use ballast_clock::now_ms;
 use ballast_model::discovery::DiscoveryStatus;
-use ballast_model::{Command, CommandBody, Config, Edit, EditAction, NodeRole, Origin, Outcome};
+use ballast_model::{
+    Command, CommandBody, Config, Edit, EditAction, NodeRole, Origin, Outcome, State,
+};
 use futures_util::future::join_all;
 use tokio::time::sleep;
 
-use super::{Part, claims, contested, plan};
+use super::{Part, claims, contested, pending, plan};
 use crate::{Discovery, Watcher};
 
 /// Path below `/peer/v1/`.
@@ -31,10 +33,13 @@ struct Round {
     contested: BTreeSet<String>,
 }
 
-/// It sleeps while no source has `sites`.
+/// It sleeps while no source has `sites`, and no rollback has left any behind.
 pub(crate) async fn run(app: &App) {
     let (mut snapshots, mut round) = (app.store.watch(), Round::default());
-    while snapshots.wait_for(|it| with_sites(&it.state.config).next().is_some()).await.is_ok() {
+    let has_work = |state: &State| {
+        with_sites(&state.config).next().is_some() || !pending::withdrawals(state).is_empty()
+    };
+    while snapshots.wait_for(|it| has_work(&it.state)).await.is_ok() {
         let is_leader = app.store.status().leader_id == Some(app.store.node_id());
         round = if is_leader { reconcile(app, &round).await } else { Round::default() };
         sleep(INTERVAL).await;
@@ -61,7 +66,7 @@ async fn reconcile(app: &App, before: &Round) -> Round {
     let (now, mut unclaimed) = (Instant::now(), BTreeMap::new());
     let claims = claims(reports.iter().flatten());
     let contested = contested(config, &claims, &before.contested);
-    let plan = plan(config, (&claims, &contested), |(service, part), delay_s| {
+    let mut plan = plan(config, (&claims, &contested), |(service, part), delay_s| {
         let sources = config.pools.get(service).into_iter().flat_map(|it| &it.spec.services);
         if !sources.map(|it| &it.source).all(|it| is_read(it) && !is_unconfirmed(it)) {
             return false;
@@ -71,6 +76,8 @@ async fn reconcile(app: &App, before: &Round) -> Round {
         unclaimed.insert(key, since);
         (now - since).as_secs() >= u64::from(delay_s)
     });
+    pending::hold(&snapshot.state, &claims, &mut plan);
+    plan.changes.extend(pending::withdrawals(&snapshot.state));
     for (service, edits) in plan.changes {
         if !write(app, &service, edits).await {
             break;

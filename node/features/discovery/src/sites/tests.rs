@@ -98,6 +98,60 @@ fn a_site_is_withdrawn_when_another_site_protects_its_containers() {
 }
 
 #[test]
+fn every_access_control_that_the_label_site_lacks_withdraws_it() {
+    let claims = ["a blog blog.test"];
+    let (open, _) = apply(&config(), &claims, true);
+    let auth = json!({ "forward_auth": { "pool": "own" } });
+    let site = |more: Value| {
+        let mut spec =
+            json!({ "domains": ["staff.test"], "virtual_servers": ["http"], "pool": "blog" });
+        spec.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+        (Kind::Site, json!({ "name": "staff", "spec": spec }))
+    };
+    let server = |name: &str, port: u16, more: Value| {
+        let mut spec = json!({ "protocol": "http", "addresses": ["0.0.0.0"], "ports": [port] });
+        spec.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+        (Kind::VirtualServer, json!({ "name": name, "spec": spec }))
+    };
+    let policy = |when: Value| {
+        let rule = json!({ "name": "office", "when": when, "allow_sources": ["192.0.2.0/24"] });
+        (Kind::Policy, json!({ "name": "office", "spec": { "rules": [rule] } }))
+    };
+    let shared = || server("http", 80, json!({ "sites_only": true, "site_policies": ["office"] }));
+    let allow_list =
+        json!([{ "action": "allow", "sources": ["192.0.2.0/24"] }, { "action": "deny" }]);
+    for (documents, is_withdrawn) in [
+        (vec![site(json!({}))], false),
+        (vec![site(json!({ "filters": auth }))], true),
+        (vec![server("own", 81, json!({ "pool": "blog", "http": { "filters": auth } }))], true),
+        (vec![server("own", 81, json!({ "pool": "blog", "connection_rules": allow_list }))], true),
+        (
+            vec![
+                policy(Value::Null),
+                server("own", 81, json!({ "pool": "blog", "policies": ["office"] })),
+            ],
+            true,
+        ),
+        (vec![policy(json!({ "host": ["staff.test"] })), shared(), site(json!({}))], true),
+        (vec![policy(Value::Null), shared(), site(json!({}))], false),
+    ] {
+        let shown = format!("{documents:?}");
+        let config =
+            documents.into_iter().fold(open.clone(), |config, it| with(&config, it.0, it.1));
+        assert_eq!(
+            domains(&apply(&config, &claims, true).0, "blog").is_empty(),
+            is_withdrawn,
+            "{shown}"
+        );
+        assert_eq!(
+            warnings::withdrawn(&config, &|_, _| true).len(),
+            usize::from(is_withdrawn),
+            "{shown}"
+        );
+    }
+}
+
+#[test]
 fn a_protected_wildcard_warns_of_the_open_sites_below_it() {
     let (config, _) = apply(&config(), &["a early early.int.test", "a shop shop.test"], true);
     let site = json!({

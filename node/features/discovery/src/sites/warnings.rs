@@ -3,20 +3,16 @@
 use std::collections::BTreeSet;
 
 use ballast_api::context::feature::Selector;
-use ballast_model::plan::Warning;
+use ballast_model::plan::{Guarded, Warning};
 use ballast_model::spec::site::{ANY_DOMAIN, covers};
-use ballast_model::{Config, Kind, Spec, message};
+use ballast_model::{Config, Kind, SiteSpec, message};
 
 use super::{bypass, is_customized, is_own};
 
 /// Warns of the domains that a source's sites have, and that its settings do not allow.
 pub(crate) fn no_longer_allowed(config: &Config, source: &str) -> Option<Warning> {
     let settings = config.discovery_sources.get(source)?.spec.sites.as_ref()?;
-    let pools = config
-        .pools
-        .iter()
-        .filter(|it| is_own(&it.labels) && it.spec.services.iter().any(|it| it.source == source));
-    let domains = pools.filter_map(|it| config.sites.get(&it.name)).flat_map(|it| &it.spec.domains);
+    let domains = sites_of(config, source).flat_map(|it| &it.domains);
     let mut lost = domains.filter(|domain| !settings.domains.iter().any(|it| covers(it, domain)));
     let domain = lost.next()?;
     let message = message!(
@@ -29,19 +25,45 @@ pub(crate) fn no_longer_allowed(config: &Config, source: &str) -> Option<Warning
     Some(Warning::about("label_domains_revoked", Kind::DiscoverySource, source, message))
 }
 
-/// Warns of the sites that will be deleted, because an edited site with protections uses their containers.
+/// Warns of the sites of a source that are on a virtual server that its settings no longer list.
+pub(crate) fn moved(config: &Config, source: &str) -> Option<Warning> {
+    let settings = config.discovery_sources.get(source)?.spec.sites.as_ref()?;
+    let mut left = sites_of(config, source).filter_map(|site| {
+        site.virtual_servers.iter().find(|it| !settings.virtual_servers.contains(it))
+    });
+    let server = left.next()?;
+    let message = message!(
+        "discovery.sites_moved",
+        "its sites leave virtual server {server} at once, and clients there get 404 (sites affected: {count})",
+        server,
+        count = left.count() + 1
+    );
+    Some(Warning::about("label_sites_moved", Kind::DiscoverySource, source, message))
+}
+
+fn sites_of<'a>(config: &'a Config, source: &'a str) -> impl Iterator<Item = &'a SiteSpec> {
+    let pools = config.pools.iter().filter(move |it| {
+        is_own(&it.labels) && it.spec.services.iter().any(|it| it.source == source)
+    });
+    pools.filter_map(|it| Some(&config.sites.get(&it.name)?.spec))
+}
+
+/// Warns of the sites that will be deleted, because an edited site or virtual server with access controls uses their containers.
 pub(crate) fn withdrawn(config: &Config, is_edited: Selector<'_>) -> Vec<Warning> {
-    let mut warnings = Vec::new();
-    let protected = config.sites.iter().filter(|it| !it.spec.protections.is_empty());
-    for site in protected.take_while(|_| !config.discovery_sources.is_empty()) {
-        let pools = site.spec.references().into_iter().filter(|it| it.target.kind == Kind::Pool);
-        let pools = pools
-            .filter_map(|it| config.pools.get(&it.target.name))
-            .filter(|it| is_edited(Kind::Site, &site.name) || is_edited(Kind::Pool, &it.name));
+    if config.discovery_sources.is_empty() {
+        return Vec::new();
+    }
+    let (mut warnings, guarded) = (Vec::new(), config.guarded());
+    for user in &guarded {
+        let is_changed = user.sources.iter().any(|it| is_edited(it.kind, &it.name));
+        let pools = user.pools.iter().filter(|it| is_changed || is_edited(Kind::Pool, it));
+        let pools = pools.filter_map(|it| config.pools.get(it));
         let names: BTreeSet<_> =
             pools.flat_map(|it| &it.spec.services).map(|it| &it.service).collect();
         for name in names {
-            let Some(seconds) = deleted_after_s(config, name) else { continue };
+            let Some(seconds) = deleted_after_s((config, std::slice::from_ref(user)), name) else {
+                continue;
+            };
             let message = message!(
                 "discovery.site_withdrawn",
                 "site {name} will be deleted in {seconds} s, because it serves the same containers without these \
@@ -49,7 +71,8 @@ pub(crate) fn withdrawn(config: &Config, is_edited: Selector<'_>) -> Vec<Warning
                 name,
                 seconds
             );
-            let warning = Warning::about("label_site_withdrawn", Kind::Site, &site.name, message);
+            let warning =
+                Warning::about("label_site_withdrawn", user.user.kind, &user.user.name, message);
             warnings.push(warning.naming(Kind::Site, name));
         }
     }
@@ -59,13 +82,13 @@ pub(crate) fn withdrawn(config: &Config, is_edited: Selector<'_>) -> Vec<Warning
 /// Warns of the sites without protections whose domains are below a wildcard of an edited site with protections.
 pub(crate) fn unprotected(config: &Config, is_edited: Selector<'_>) -> Vec<Warning> {
     let mut warnings = Vec::new();
-    let protected = config.sites.iter().filter(|it| !it.spec.protections.is_empty());
+    let protected = config.sites.iter().filter(|it| it.spec.has_guards());
     for site in protected.filter(|it| is_edited(Kind::Site, &it.name)) {
         let wildcards = site.spec.domains.iter().filter(|it| it.contains('*') && *it != ANY_DOMAIN);
         for wildcard in wildcards {
             let open = config.sites.iter().filter(|it| {
                 it.spec.enabled
-                    && it.spec.protections.is_empty()
+                    && !it.spec.has_guards()
                     && is_own(&it.labels)
                     && it.spec.domains.iter().any(|domain| covers(wildcard, domain))
                     && it
@@ -90,9 +113,9 @@ pub(crate) fn unprotected(config: &Config, is_edited: Selector<'_>) -> Vec<Warni
     warnings
 }
 
-fn deleted_after_s(config: &Config, name: &str) -> Option<u32> {
+fn deleted_after_s((config, guarded): (&Config, &[Guarded]), name: &str) -> Option<u32> {
     config.sites.get(name).filter(|it| is_own(&it.labels) && !is_customized(config, name))?;
     let mut services = config.pools.get(name)?.spec.services.iter();
-    let source = &services.find(|it| bypass(config, name, &it.source).is_some())?.source;
+    let source = &services.find(|it| bypass((config, guarded), name, &it.source).is_some())?.source;
     Some(config.discovery_sources.get(source)?.spec.sites.as_ref()?.delete_after_s)
 }

@@ -70,7 +70,7 @@ pub(crate) fn routes() -> Vec<Route> {
             })
             .answers_with("204", "The workload is drained", None),
         Route::new(Method::POST, &path("workloads/{workload}/enable"), operator, async |call| drains::set_drained(&call, false).await)
-            .described("enable_workload", "Ends the drain of a workload")
+            .described("enable_workload", "Ends the drain of a workload, and waits up to 10 seconds for its sidecar to check the application")
             .with_parameters(NOTE)
             .answers_with("204", "The workload is enabled", None),
         Route::new(Method::POST, &path("workloads/{workload}/revoke"), editor, async |call| drains::revoke(&call).await)
@@ -139,7 +139,7 @@ fn workload<'a>(call: &Call, snapshot: &'a Snapshot) -> Answer<&'a Workload> {
 fn takes_calls(workload: &Workload) -> bool {
     workload.state() == WorkloadState::Healthy
         && workload.registration.fault.is_none()
-        && !workload.drained
+        && !workload.is_out_of_service()
 }
 
 async fn change(call: &Call, change: MeshChange) -> Answer {

@@ -22,6 +22,8 @@ use crate::identity::{CONTROL_PLANE, WorkloadId};
 /// Certificates are backdated by this much, for peers whose clocks are behind.
 pub(crate) const CLOCK_SKEW_S: u64 = 300;
 const CA_LIFETIME_S: u64 = 20 * 365 * 86_400;
+/// The common name of a generated CA.
+const GENERATED_NAME: &str = "Ballast mesh CA";
 /// Nodes hold the CA's key, so a short lifetime of their own certificates would protect nothing.
 const NODE_LIFETIME_S: u64 = 7 * 86_400;
 
@@ -58,7 +60,7 @@ impl Authority {
     pub fn generate(trust_domain: &str, now_s: u64) -> Result<Self, CertificateError> {
         let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
         let mut params =
-            params("Ballast mesh CA", &format!("spiffe://{trust_domain}"), now_s, CA_LIFETIME_S)?;
+            params(GENERATED_NAME, &format!("spiffe://{trust_domain}"), now_s, CA_LIFETIME_S)?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         let certificate_pem = params.self_signed(&key)?.pem();
@@ -88,6 +90,11 @@ impl Authority {
     /// The subject of its certificate.
     pub fn subject(&self) -> String {
         self.read(|it| it.subject().to_string()).unwrap_or_default()
+    }
+
+    /// Whether a cluster has generated it.
+    pub fn is_generated(&self) -> bool {
+        self.subject().strip_prefix("CN=") == Some(GENERATED_NAME)
     }
 
     fn read<T>(&self, field: impl FnOnce(&X509Certificate<'_>) -> T) -> Option<T> {

@@ -80,6 +80,8 @@ pub struct SidecarStatus {
     pub ports: BTreeMap<String, ServedPort>,
     /// See `Registration::failing_pools`.
     pub failing_pools: BTreeSet<String>,
+    /// Whether it has discarded its earlier health results, as the heartbeat's `must_recheck` asks. None if it is too old for that.
+    pub has_rechecked: Option<bool>,
     /// The generation of the mesh's CAs that it has caught up with.
     pub ca_generation: Option<u32>,
     /// Its `--ca-fingerprint`.
@@ -130,6 +132,9 @@ pub enum FromNode {
         /// The sidecar's pools in which no other workload takes calls.
         #[serde(default)]
         last_in: BTreeSet<String>,
+        /// Whether the workload was enabled after a drain, and gets no calls until new health checks have passed.
+        #[serde(default)]
+        must_recheck: bool,
     },
 }
 

@@ -281,10 +281,13 @@ impl Session<'_> {
                 (self.pending.config, self.pending.error) = (Some(config.into()), None);
             }
             FromNode::Registered(state) => _ = self.sidecar.registered.send_replace(Some(state)),
-            FromNode::Heartbeat { has_quorum, index, last_in } => {
+            FromNode::Heartbeat { has_quorum, index, last_in, must_recheck } => {
                 self.sidecar.last_in.replace(last_in);
                 self.renew_if_due().await?;
                 if !self.is_behind {
+                    self.sidecar
+                        .must_recheck
+                        .send_if_modified(|it| std::mem::replace(it, must_recheck) != must_recheck);
                     self.publish(index).await;
                     if has_quorum {
                         self.in_sync_at = Instant::now();
@@ -323,10 +326,11 @@ impl Session<'_> {
         if current != next {
             (self.pending.index, next.index) = (index, index);
             self.sidecar.received.send_replace(next.clone());
-        } else if self.sidecar.config_error.borrow().is_none() {
+        } else if self.sidecar.is_config_stored.get() {
             return;
         }
         let error = self.sidecar.state_dir.write(&next).await.err();
+        self.sidecar.is_config_stored.set(error.is_none());
         let error = error.map(|it| {
             format!("a restart without the cluster would use an older configuration: {it:#}")
         });

@@ -36,12 +36,15 @@ use ballast_model::mesh::{SidecarConfig, WorkloadState};
 use ballast_upgrade::{CommandLine, manager};
 use ballastd_process::signals::Signals;
 use tokio::sync::watch;
-use tokio::time::{MissedTickBehavior, interval};
+use tokio::time::{MissedTickBehavior, interval, sleep};
 
 use self::old_processes::OldProcess;
 use self::proxy::{Phase, Proxy};
 use self::state_dir::{Received, StateDir, StoredIdentity};
 use crate::command::Arguments;
+
+/// How often the application's health is read while the cluster waits for it.
+const RECHECK_POLL_INTERVAL: std::time::Duration = std::time::Duration::from_millis(100);
 
 /// What the parts of a sidecar share.
 struct Sidecar {
@@ -62,6 +65,8 @@ struct Sidecar {
     phase: watch::Sender<Phase>,
     /// The pools in which no other workload takes calls, as the cluster last said.
     last_in: RefCell<BTreeSet<String>>,
+    /// Whether the cluster waits for new health checks, because the workload was enabled.
+    must_recheck: watch::Sender<bool>,
     /// Whether it has been asked to stop. It then stays only in the pools of `last_in`.
     is_stopping: Cell<bool>,
     /// How many times in a row it has looked for another node, because its node had no quorum or was behind.
@@ -73,6 +78,8 @@ struct Sidecar {
     unsaved_identity: tokio::sync::Mutex<Option<StoredIdentity>>,
     /// Why that identity cannot be stored.
     save_error: RefCell<Option<String>>,
+    /// Whether this process has stored its latest configuration. The process before it may have failed to.
+    is_config_stored: Cell<bool>,
     /// Why its latest configuration is not stored.
     config_error: RefCell<Option<String>>,
 }
@@ -131,12 +138,14 @@ pub(crate) async fn run(arguments: Arguments) -> Result<()> {
         traffic: Mutex::default(),
         phase: watch::Sender::new(Phase::Serving),
         last_in: RefCell::default(),
+        must_recheck: watch::Sender::default(),
         is_stopping: Cell::new(false),
         stale_count: Cell::new(0),
         old_processes: Vec::new(),
         upgrade_error: RefCell::default(),
         unsaved_identity: tokio::sync::Mutex::default(),
         save_error: RefCell::default(),
+        is_config_stored: Cell::new(false),
         config_error: RefCell::default(),
     };
     let proxy = Proxy::start(&sidecar, inherited.is_some())?;
@@ -167,7 +176,8 @@ pub(crate) async fn run(arguments: Arguments) -> Result<()> {
 /// Applies what is received, and reports health and traffic. Does not return.
 async fn follow(sidecar: &Sidecar, proxy: &Proxy) {
     let (mut received, mut phases) = (sidecar.received.subscribe(), sidecar.phase.subscribe());
-    let mut health = proxy.health_events();
+    let (mut health, mut rechecks) = (proxy.health_events(), sidecar.must_recheck.subscribe());
+    let mut has_rechecked = false;
     let mut reports = interval(HEARTBEAT_INTERVAL);
     reports.set_missed_tick_behavior(MissedTickBehavior::Delay);
     received.mark_changed();
@@ -177,6 +187,12 @@ async fn follow(sidecar: &Sidecar, proxy: &Proxy) {
             _ = received.changed() => true,
             _ = phases.changed() => true,
             _ = health.recv() => false,
+            _ = rechecks.changed() => {
+                has_rechecked = false;
+                false
+            }
+            // The end of a recheck that confirms the earlier result causes no event.
+            () = sleep(RECHECK_POLL_INTERVAL), if has_rechecked => false,
             _ = reports.tick() => {
                 proxy.report(sidecar);
                 false
@@ -195,6 +211,10 @@ async fn follow(sidecar: &Sidecar, proxy: &Proxy) {
                 proxy.check_again(sidecar).await;
             }
         }
+        if !has_rechecked && *rechecks.borrow_and_update() {
+            proxy.check_again(sidecar).await;
+            has_rechecked = true;
+        }
         let (status, save_error) =
             (proxy.update_status(sidecar, phase), sidecar.save_error.borrow().clone());
         let status = SidecarStatus {
@@ -204,6 +224,7 @@ async fn follow(sidecar: &Sidecar, proxy: &Proxy) {
                 .health_reason
                 .or(save_error)
                 .or_else(|| sidecar.config_error.borrow().clone()),
+            has_rechecked: Some(has_rechecked),
             upgrade_error: sidecar.upgrade_error.borrow().clone(),
             old_process_count: sidecar.old_processes.iter().filter_map(OldProcess::channel).count(),
             ..status

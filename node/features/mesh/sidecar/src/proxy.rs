@@ -15,7 +15,7 @@ use ballast_l4::TcpHandlers;
 use ballast_l7::HttpHandlers;
 use ballast_mesh::protocol::SidecarStatus;
 use ballast_mesh::{Gate, TrafficReport};
-use ballast_model::diagnostic::CheckFailure;
+use ballast_model::diagnostic::{CheckFailure, MemberProblem};
 use ballast_model::event::EventBody;
 use ballast_model::mesh::{SidecarConfig, WorkloadState};
 use ballast_model::status::{Health, MemberStatus};
@@ -265,7 +265,7 @@ impl Proxy {
             if port.name.is_empty() {
                 (*slot, status.state) = (reason, state);
                 status.pool = pool.map(|it| it.name.clone());
-                works = is_healthy || has_other_role;
+                works = is_healthy || has_other_role || self.is_recovering(port);
                 continue;
             }
             let reason = reason
@@ -334,10 +334,18 @@ impl Proxy {
     }
 
     fn has_other_role(&self, port: Inbound<'_>) -> bool {
-        let pool = self.plane.pools().borrow().get(&port.local_pool()).cloned();
-        pool.is_some_and(|pool| {
-            pool.members().iter().any(|it| it.status("", ballast_clock::now_ms()).is_standby())
-        })
+        self.application(port).is_some_and(|it| it.is_standby())
+    }
+
+    /// Whether the application has passed its last check, but needs more, as a replica does after its promotion.
+    fn is_recovering(&self, port: Inbound<'_>) -> bool {
+        let problem = self.application(port).and_then(|it| it.diagnostic?.read());
+        matches!(problem, Some(MemberProblem::Recovering { .. }))
+    }
+
+    fn application(&self, port: Inbound<'_>) -> Option<MemberStatus> {
+        let pool = self.plane.pools().borrow().get(&port.local_pool()).cloned()?;
+        pool.members().first().map(|it| it.status("", ballast_clock::now_ms()))
     }
 
     fn health(&self, port: Inbound<'_>) -> (Option<WorkloadState>, Option<String>) {

@@ -249,3 +249,21 @@ fn a_few_timeouts_in_the_stable_pool_do_not_excuse_a_slow_canary() {
         assert_eq!(decide(&RolloutSettings::new("canary"), &sample), verdict);
     }
 }
+
+#[test]
+fn retries_count_against_a_canary_and_do_not_excuse_its_errors() {
+    let pool = |error_count, retry_count| Counts {
+        request_count: 1_000,
+        error_count,
+        retry_count,
+        ..Counts::default()
+    };
+    for (stable, canary, expected) in [
+        (pool(0, 0), pool(0, 500), Verdict::TooManyErrors),
+        (pool(0, 500), pool(100, 0), Verdict::TooManyErrors),
+        (pool(0, 500), pool(0, 0), Verdict::Pass),
+    ] {
+        let sample = Sample { duration_s: 300, stable, canary };
+        assert_eq!(decide(&RolloutSettings::new("v2"), &sample), expected);
+    }
+}

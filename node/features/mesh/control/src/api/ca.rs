@@ -102,7 +102,7 @@ impl Current {
 }
 
 async fn rotate(call: &Call) -> Answer {
-    let MeshCaRequest { certificate_pem, private_key_pem } = call.json_or_default()?;
+    let MeshCaRequest { certificate_pem, private_key_pem, generate } = call.json_or_default()?;
     let current = Current::of(&call.app, call.fresh_snapshot().await?)?;
     if current.authorities.is_rotating() {
         return Err(conflict(message!(
@@ -113,6 +113,14 @@ async fn rotate(call: &Call) -> Answer {
     let (trust_domain, now_s) = (&current.mesh.spec.trust_domain, now_ms() / 1_000);
     let mut errors = FieldErrors::default();
     let new = match (certificate_pem, private_key_pem) {
+        (None, None) if !generate && !current.authorities.newest().is_generated() => {
+            let detail = message!(
+                "mesh.ca_is_yours",
+                "the mesh uses your own CA ({subject}); provide its successor, or set generate to replace it with a generated CA",
+                subject = current.authorities.newest().subject()
+            );
+            return Err(Failure::new(409, "own_mesh_ca", "The mesh uses your own CA", detail));
+        }
         (None, None) => Some(Authority::generate(trust_domain, now_s).map_err(Failure::internal)?),
         (certificate, key) => {
             // One file may hold both.

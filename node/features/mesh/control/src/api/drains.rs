@@ -2,6 +2,8 @@
 //!
 //! Invariant: unless it is forced, a drain leaves each pool of the workload with another one that takes calls.
 
+use std::time::Duration;
+
 use ballast_api::base::failure::{Answer, Failure};
 use ballast_api::changes::write;
 use ballast_api::context::app::App;
@@ -10,8 +12,12 @@ use ballast_clock::now_ms;
 use ballast_model::mesh::{MeshChange, Workload};
 use ballast_model::{State, message};
 use tokio::sync::Mutex;
+use tokio::time::timeout;
 
 use super::{change, service, status, takes_calls, workload, workloads};
+
+/// How long an enable waits for the workload's health checks.
+const CHECK_LIMIT: Duration = Duration::from_secs(10);
 
 /// Held from the check of a drain until it is stored, so that two drains do not rely on each other's workload.
 static DRAINING: Mutex<()> = Mutex::const_new(());
@@ -102,9 +108,23 @@ pub(super) async fn set_drained(call: &Call, drained: bool) -> Answer {
         return Err(failure);
     }
     drop(draining);
+    if !drained {
+        wait_for_checks(&call.app, workload).await;
+    }
     check_owners(&call.app, workload).await?;
     check_successor(&snapshot.state, workload)?;
     Ok(response)
+}
+
+/// Waits until an enabled workload has new health results, so that a script can drain the next one at once.
+async fn wait_for_checks(app: &App, workload: &Workload) {
+    let mut snapshots = app.store.watch();
+    let checked = snapshots.wait_for(|it| {
+        let found = it.state.mesh.find(&workload.service, &workload.name);
+        found.is_none_or(|(_, it)| !it.is_out_of_service() || !it.state().is_running())
+    });
+    // The status says what it is still waiting for.
+    let _late = timeout(CHECK_LIMIT, checked).await;
 }
 
 /// Fails if no other workload would take the calls of one of its pools. A standby does not count while it is reported as

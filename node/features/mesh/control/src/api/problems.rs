@@ -12,7 +12,7 @@ use ballast_model::mesh::{
     MeshServiceStatus, MeshStatus, Workload, WorkloadFault, WorkloadState, WorkloadStatus,
 };
 use ballast_model::spec::mesh_service::is_ingress;
-use ballast_model::status::NodeReport;
+use ballast_model::status::{Health, NodeReport};
 use ballast_model::{
     Action, Config, Diagnostic, MeshProtocol, MeshServiceSpec, ReplicationRole, State,
 };
@@ -60,7 +60,7 @@ pub(crate) async fn problems(app: &App, state: &State, nodes: &[NodeReport]) -> 
     let faults = not_listening
         .chain(other_cas(&mesh.name, &reports))
         .chain(of_cas)
-        .chain(on_standby(state, &status))
+        .chain(on_standby(state, &status, nodes))
         .chain(second_primaries(state, &status))
         .chain(of_workloads(&status))
         .collect();
@@ -95,11 +95,15 @@ fn serving<'a>(
     state.mesh.workloads.values().filter(move |it| healthy.contains(&(&it.service, &it.name)))
 }
 
-fn on_standby(state: &State, status: &MeshStatus) -> Vec<MeshProblem> {
-    // Whether each pool has only standbys.
+fn on_standby(state: &State, status: &MeshStatus, nodes: &[NodeReport]) -> Vec<MeshProblem> {
+    let members = nodes.iter().flat_map(|it| &it.status).flat_map(|it| &it.members);
+    let ejected: BTreeSet<_> =
+        members.filter(|it| it.health == Health::Down).map(|it| (&it.pool, &it.member)).collect();
+    // Whether each pool has only standbys, apart from the workloads that a node has ejected.
     let mut pools = BTreeMap::new();
     for workload in serving(state, status) {
-        for membership in workload.memberships(&state.config) {
+        let memberships = workload.memberships(&state.config);
+        for membership in memberships.filter(|it| !ejected.contains(&(it.pool, &workload.name))) {
             *pools.entry((membership.service, membership.pool)).or_insert(true) &=
                 workload.registration.standby;
         }

@@ -15,6 +15,8 @@ const CALLER_MAX_COUNT: usize = 5;
 /// How long a pod that has stopped is listed, in ms.
 const POD_LISTED_MS: u64 = 60_000;
 const LEFT: &str = "its sidecar is stopping, or `ballastd sidecar-drain` has run; it returns when the sidecar restarts";
+const UNVERIFIED: &str =
+    "it is enabled, and gets calls once its sidecar has reported new health checks that pass";
 const WAITING: &str =
     "it passes its health checks, but cannot join its pool until the cluster has a quorum";
 
@@ -89,6 +91,9 @@ pub(super) fn statuses(
                 .or_else(|| has_left.then(|| LEFT.to_owned()))
                 .or_else(|| own?.health_reason.clone())
                 .or(ejected)
+                .or_else(|| {
+                    (registration.is_unverified && !workload.drained).then(|| UNVERIFIED.to_owned())
+                })
                 .or_else(|| is_waiting.then(|| WAITING.to_owned()));
             let role_reason = own.and_then(|it| it.role_reason.clone());
             // A primary is not to blame for a read pool that has no replica.
@@ -107,7 +112,7 @@ pub(super) fn statuses(
                     other => other,
                 },
                 since_ms: workload.since_ms,
-                drained: workload.drained,
+                drained: workload.is_out_of_service(),
                 standby: registration.standby,
                 has_other_role,
                 ports: (registration.ports.iter().filter(|it| is_passing(&it.1.pool)))

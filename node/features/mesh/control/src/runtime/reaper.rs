@@ -178,7 +178,7 @@ fn member_counts(
         .mesh
         .workloads
         .iter()
-        .filter(|(_, it)| it.state() == WorkloadState::Healthy && !it.drained);
+        .filter(|(_, it)| it.state() == WorkloadState::Healthy && !it.is_out_of_service());
     for (id, workload) in serving {
         for membership in workload.memberships(&state.config) {
             counts.entry(membership.pool).or_default()[usize::from(is_silent(id))] += 1;

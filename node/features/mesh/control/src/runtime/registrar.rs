@@ -47,7 +47,8 @@ pub(crate) async fn run(store: Store, traffic: Arc<TrafficNode>, stop: Cancellat
 fn outdated(mesh: &Mesh, state: &State) -> BTreeMap<String, Registration> {
     let (observed, knows_all) = (mesh.observed(), state.keeps_workload_details());
     let outdated = observed.sidecars.iter().filter_map(|(id, sidecar)| {
-        let (stored, status) = (&state.mesh.workloads.get(id)?.registration, &sidecar.status);
+        let workload = state.mesh.workloads.get(id)?;
+        let (stored, status) = (&workload.registration, &sidecar.status);
         // An older node would send it calls like any other workload, so it joins no pool until all are upgraded.
         let is_held = status.standby && !knows_all;
         let wanted = Registration {
@@ -62,6 +63,9 @@ fn outdated(mesh: &Mesh, state: &State) -> BTreeMap<String, Registration> {
             failing_pools: if knows_all { status.failing_pools.clone() } else { BTreeSet::new() },
             ca_generation: status.ca_generation.filter(|_| knows_all),
             is_restored: false,
+            is_unverified: status.has_rechecked.is_some_and(|has_rechecked| {
+                knows_all && (workload.drained || stored.is_unverified && !has_rechecked)
+            }),
         };
         let is_outdated = *stored != wanted
             && stored.session <= wanted.session

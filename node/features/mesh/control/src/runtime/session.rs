@@ -45,6 +45,7 @@ struct Session<'a> {
     sent_configuration: Option<Arc<[u8]>>,
     sent_state: Option<WorkloadState>,
     sent_last_in: BTreeSet<String>,
+    sent_must_recheck: bool,
 }
 
 /// `anonymous` is held until the workload is known to be in the registry.
@@ -123,6 +124,7 @@ pub(super) async fn serve(
         sent_configuration: None,
         sent_state: None,
         sent_last_in: BTreeSet::new(),
+        sent_must_recheck: false,
     };
     session.channel.send(&FromNode::Welcome { is_current, index: snapshot.index }).await?;
     drop(snapshot);
@@ -161,11 +163,11 @@ impl Session<'_> {
         let feed = self.server.feeds.latest(store);
         let state = match admit(&feed.snapshot.state, &self.key) {
             Ok(workload) if workload.registration.session > self.number => Err(replaced()),
-            Ok(workload) => Ok((workload.state(), feed.last_in(workload))),
+            Ok(workload) => Ok(workload),
             Err(refusal) => Err(refused(refusal)),
         };
-        let (state, last_in) = match state {
-            Ok(state) => state,
+        let (state, last_in, must_recheck) = match state {
+            Ok(it) => (it.state(), feed.last_in(it), it.registration.is_unverified && !it.drained),
             Err(refusal) => {
                 return self
                     .channel
@@ -189,14 +191,17 @@ impl Session<'_> {
         if self.sent_state.replace(state) != Some(state) {
             bytes.extend(protocol::encode(&FromNode::Registered(state)));
         }
-        if bytes.is_empty() && !is_due && last_in == self.sent_last_in {
+        let is_same = last_in == self.sent_last_in && must_recheck == self.sent_must_recheck;
+        if bytes.is_empty() && !is_due && is_same {
             return Ok(());
         }
+        self.sent_must_recheck = must_recheck;
         self.sent_last_in.clone_from(&last_in);
         bytes.extend(protocol::encode(&FromNode::Heartbeat {
             has_quorum: store.status().has_quorum,
             index: feed.snapshot.index,
             last_in,
+            must_recheck,
         }));
         drop(feed);
         self.channel.send_encoded(&bytes).await
@@ -326,6 +331,7 @@ fn bounded(status: SidecarStatus) -> SidecarStatus {
         ports: (status.ports.into_iter().take(protocol::PORT_MAX_COUNT))
             .map(|(service, it)| (text(service), ServedPort { pool: text(it.pool), ..it }))
             .collect(),
+        has_rechecked: status.has_rechecked,
         ca_generation: status.ca_generation,
         pinned_ca: status.pinned_ca.map(text),
         version: text(status.version),

@@ -1,0 +1,84 @@
+//! Keeps sites from labels from blocking or outlasting the rollback of an unconfirmed change.
+
+use std::collections::BTreeMap;
+
+use ballast_model::{AnyDraft, Command, Config, Edit, Kind, Origin, Precondition, State, message};
+
+use super::{Claims, Plan, Refusal, allows_domain, is_customized, is_own};
+
+/// Turns such changes in `plan` into refusals. An example is a site that takes a domain that the rollback would return.
+pub(crate) fn hold(state: &State, claims: &Claims, plan: &mut Plan) {
+    let can_roll_back = |config: &Config, change: u64| {
+        let mut state = state.clone();
+        state.config = config.clone();
+        let undo = Command::new(Origin::default(), 0, state.undo_command(change, None));
+        state.check(&undo).is_ok()
+    };
+    let pending = state.cluster.provisional.iter().map(|it| it.index);
+    for change in pending.take_while(|_| !plan.changes.is_empty()).collect::<Vec<_>>() {
+        if !can_roll_back(&state.config, change) {
+            continue;
+        }
+        let blocking = plan.changes.extract_if(.., |_, edits| {
+            state.config.edited(edits, 0, 0).is_ok_and(|it| !can_roll_back(&it, change))
+        });
+        for (service, _) in blocking {
+            let Some((_, source)) = claims.iter().find(|it| it.0.service == service) else {
+                continue;
+            };
+            let why = message!(
+                "discovery.change_unconfirmed",
+                "its site would block the rollback of change {change}, so it waits until that change is confirmed",
+                change
+            );
+            plan.refusals.push(Refusal { source: source.clone(), service, why });
+        }
+    }
+}
+
+/// The edits, by service, that take back the domains that labels got from a source's change before its rollback.
+pub(crate) fn withdrawals(state: &State) -> BTreeMap<String, Vec<Edit>> {
+    let (config, mut changes) = (&state.config, BTreeMap::new());
+    let restored =
+        |index: u64| config.discovery_sources.iter().filter(move |it| it.revision == index);
+    for undone in
+        state.cluster.undone.iter().filter(|it| restored(it.undone_index).next().is_some())
+    {
+        let sites = config
+            .sites
+            .iter()
+            .filter(|it| (undone.index..undone.undone_index).contains(&it.revision));
+        for site in sites.filter(|it| is_own(&it.labels) && !is_customized(config, &it.name)) {
+            let services =
+                || config.pools.get(&site.name).into_iter().flat_map(|it| &it.spec.services);
+            if !restored(undone.undone_index)
+                .any(|source| services().any(|it| it.source == source.name))
+            {
+                continue;
+            }
+            let settings = || {
+                services()
+                    .filter_map(|it| config.discovery_sources.get(&it.source)?.spec.sites.as_ref())
+            };
+            let mut draft = site.to_draft();
+            draft.spec.domains.retain(|domain| settings().any(|it| allows_domain(it, domain)));
+            let unchanged = Precondition::Revision(site.revision);
+            let mut edits = match draft.spec.domains.len() {
+                0 => vec![
+                    Edit::delete(Kind::Site, &site.name).only_if(unchanged),
+                    Edit::delete(Kind::Pool, &site.name),
+                ],
+                count if count < site.spec.domains.len() => {
+                    vec![Edit::put(AnyDraft::Site(draft), &site.uid).only_if(unchanged)]
+                }
+                _ => continue,
+            };
+            // Another resource may use the pool.
+            if config.edited(&edits, 0, 0).is_err() {
+                edits.truncate(1);
+            }
+            changes.insert(site.name.clone(), edits);
+        }
+    }
+    changes
+}

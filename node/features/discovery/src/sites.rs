@@ -285,7 +285,7 @@ fn refusal(
 }
 
 /// Refuses a new site for containers that are already served through a pool, where they may be protected. An existing site
-/// is refused only if it has no access controls of its own, and lacks one that stands before that pool.
+/// is refused only if it has no access controls of its own, and lacks one that is in front of that pool.
 fn bypass(
     (config, guarded): (&Config, &[Guarded]),
     service: &str,

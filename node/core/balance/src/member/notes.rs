@@ -40,7 +40,8 @@ impl MemberNotes {
         self.verifying.store(is_verifying, Release);
     }
 
-    pub(crate) fn is_verifying(&self) -> bool {
+    /// Whether such checks are still running.
+    pub fn is_verifying(&self) -> bool {
         self.verifying.load(Acquire)
     }
 

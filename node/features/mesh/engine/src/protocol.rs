@@ -80,7 +80,7 @@ pub struct SidecarStatus {
     pub ports: BTreeMap<String, ServedPort>,
     /// See `Registration::failing_pools`.
     pub failing_pools: BTreeSet<String>,
-    /// Whether it has discarded its earlier health results, as the heartbeat's `must_recheck` asks. None if it is too old for that.
+    /// Whether it has checked its application again, as the heartbeat's `must_recheck` asks. None if it is too old for that.
     pub has_rechecked: Option<bool>,
     /// The generation of the mesh's CAs that it has caught up with.
     pub ca_generation: Option<u32>,

@@ -177,7 +177,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<()> {
 async fn follow(sidecar: &Sidecar, proxy: &Proxy) {
     let (mut received, mut phases) = (sidecar.received.subscribe(), sidecar.phase.subscribe());
     let (mut health, mut rechecks) = (proxy.health_events(), sidecar.must_recheck.subscribe());
-    let mut has_rechecked = false;
+    let mut is_rechecking = false;
     let mut reports = interval(HEARTBEAT_INTERVAL);
     reports.set_missed_tick_behavior(MissedTickBehavior::Delay);
     received.mark_changed();
@@ -188,11 +188,11 @@ async fn follow(sidecar: &Sidecar, proxy: &Proxy) {
             _ = phases.changed() => true,
             _ = health.recv() => false,
             _ = rechecks.changed() => {
-                has_rechecked = false;
+                is_rechecking = false;
                 false
             }
             // The end of a recheck that confirms the earlier result causes no event.
-            () = sleep(RECHECK_POLL_INTERVAL), if has_rechecked => false,
+            () = sleep(RECHECK_POLL_INTERVAL), if is_rechecking => false,
             _ = reports.tick() => {
                 proxy.report(sidecar);
                 false
@@ -211,10 +211,12 @@ async fn follow(sidecar: &Sidecar, proxy: &Proxy) {
                 proxy.check_again(sidecar).await;
             }
         }
-        if !has_rechecked && *rechecks.borrow_and_update() {
+        if !is_rechecking && *rechecks.borrow_and_update() {
             proxy.check_again(sidecar).await;
-            has_rechecked = true;
+            is_rechecking = true;
         }
+        // Before the health is read, which is then at least as new.
+        let has_rechecked = is_rechecking && !proxy.is_checking_again();
         let (status, save_error) =
             (proxy.update_status(sidecar, phase), sidecar.save_error.borrow().clone());
         let status = SidecarStatus {

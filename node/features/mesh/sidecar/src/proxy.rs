@@ -157,6 +157,12 @@ impl Proxy {
         }
     }
 
+    /// Whether the checks that [`Self::check_again`] has started are still running.
+    pub(super) fn is_checking_again(&self) -> bool {
+        let pools = self.plane.pools().borrow().clone();
+        pools.values().flat_map(|it| it.members()).any(|it| it.state.notes.is_verifying())
+    }
+
     /// A second descriptor of each listening socket, for a new process.
     pub(super) async fn share_listeners(&self) -> Vec<OwnedFd> {
         self.plane.share().await.open

@@ -250,9 +250,14 @@ class Member:
             return
         address = endpoint_of(self.before or self.settings) if self.before or self.has_endpoint else self.name
         nodes = self.api.get("pools", self.pool, query={"status": True})["status"]["nodes"]
-        known = [it for node in nodes for it in node.get("members", [])] + pool["spec"].get("discovered_states", [])
         entries = pool["spec"].get("dns_members", [])
-        names = [it["member"] for it in known if is_meant(it["member"], self.name, address, entries)]
+
+        def meant(members: list[dict[str, Any]]) -> list[str]:
+            return [it["member"] for it in members if is_meant(it["member"], self.name, address, entries)]
+
+        # A container that was removed leaves its state behind, and a new one may have its name.
+        running = [it for node in nodes for it in node.get("members", [])]
+        names = meant(running) or meant(pool["spec"].get("discovered_states", []))
         is_entry = any(self.name in (it["host"], f"{it['host']}:{it.get('port')}") for it in entries)
         is_edited = state == "absent" or not set(self.settings) <= {"address", "port"}
         if is_entry or (names and (self.before or is_edited)):

@@ -435,12 +435,16 @@ async fn an_instance_that_is_drained_while_it_fails_its_check_stays_out_when_it_
     };
     pair.expect_members(&["b"]).await?;
     shows("get discovery-source src", "not ready: a.").await?;
+    shows("get pool shop", "failing its check at its source").await?;
     pair.ctl("member drain shop a --wait").await?;
-    shows("get pool shop", "not discovered at present").await?;
     consul.put("agent/check/pass/ttl", &Value::Null).await?;
     let has_returned = pair.cluster.wait_for_status("the instance to recover", LIMIT, |status| {
         let mut members = status.nodes[0].status.iter().flat_map(|it| &it.members);
-        members.any(|it| it.member.starts_with("a.") && it.admin_state == AdminState::Draining)
+        members.any(|it| {
+            it.member.starts_with("a.")
+                && it.agent.is_none()
+                && it.admin_state == AdminState::Draining
+        })
     });
     has_returned.await.map(drop)
 }

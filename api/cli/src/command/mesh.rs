@@ -6,7 +6,7 @@ pub(super) mod render;
 use std::time::Duration;
 
 use ballast_client::{Client, WriteOptions};
-use ballast_model::mesh::{MeshExplainRequest, MeshTokenRequest, WorkloadState};
+use ballast_model::mesh::{MeshExplainRequest, MeshTokenRequest, WorkloadState, WorkloadStatus};
 use ballast_model::{MeshAllowRule, MeshServiceSpec};
 use clap::{Args, Subcommand};
 use serde_json::json;
@@ -191,11 +191,27 @@ impl Mesh {
             }
             Self::Revoke(workload) => {
                 client.revoke_workload(&workload.service, &workload.workload).await?;
-                workload.warn_of_disconnected_callers(&client).await?;
+                warn_of_disconnected_sidecars(&client).await?;
                 workload.report(context, "revoked")
             }
         }
     }
+}
+
+/// A sidecar that has lost the cluster keeps accepting the certificate of a revoked workload.
+async fn warn_of_disconnected_sidecars(client: &Client) -> Result<(), Failure> {
+    for it in client.mesh_status().await?.workloads.iter().filter(|it| is_disconnected(it)) {
+        output::note(&safe(&format!(
+            "warning: {}/{} is not connected to the cluster; if it is running, it still trusts this workload",
+            it.service, it.name
+        )));
+    }
+    Ok(())
+}
+
+fn is_disconnected(workload: &WorkloadStatus) -> bool {
+    // One that has stopped in order has no health reason.
+    workload.node.is_none() && (workload.state.is_running() || workload.health_reason.is_some())
 }
 
 impl Workload {
@@ -204,12 +220,7 @@ impl Workload {
         let status = client.mesh_status().await?;
         let is_caller =
             |name: &str| status.edges.iter().any(|it| it.from == name && it.to == self.service);
-        let disconnected = status.workloads.iter().filter(|it| {
-            // One that has stopped in order has no health reason.
-            it.node.is_none()
-                && !it.drained
-                && (it.state.is_running() || it.health_reason.is_some())
-        });
+        let disconnected = status.workloads.iter().filter(|it| is_disconnected(it) && !it.drained);
         for caller in disconnected.filter(|it| is_caller(&it.service)) {
             output::note(&safe(&format!(
                 "warning: {}/{} is not connected to the cluster; if it is running, it may still call this workload",

@@ -3,7 +3,7 @@
 //! Invariant: a revoked workload stays revoked until its last certificate has expired.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -338,6 +338,17 @@ impl MeshRegistry {
                     || it.name == suffixed(&workload.name, other_id))
         });
         found.map(|it| &**it.1)
+    }
+
+    /// Whether a sidecar that enrolls with `name` from `source` was drained before. Its last entry may have a suffix.
+    pub fn was_drained(&self, service: &str, name: &str, source: IpAddr) -> bool {
+        let own = self.workloads.iter().filter(|(id, it)| {
+            it.service == service
+                && it.registration.address.is_some_and(|it| it.ip() == source)
+                && (it.name == name || it.name == suffixed(name, id))
+        });
+        let latest = own.max_by_key(|it| it.1.since_ms);
+        latest.into_iter().chain(self.find(service, name)).any(|it| it.1.drained)
     }
 
     /// The IDs of the revoked workloads.

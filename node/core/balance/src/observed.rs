@@ -38,6 +38,9 @@ pub struct DiscoveredMember {
     pub weight: u16,
     /// Whether it has left the service, and gets no new sessions.
     pub is_leaving: bool,
+    /// Whether it is leaving because it stops or fails its checks, and so loses its sessions too. It stays only so that its
+    /// requests in flight are counted.
+    pub is_failing: bool,
 }
 
 impl DiscoveredMember {
@@ -250,10 +253,10 @@ impl PoolObserved {
         !spec.dns_members.iter().all(is_known) || !spec.services.iter().all(is_listed)
     }
 
-    /// The names of the members that have left their service.
-    pub(crate) fn leaving(&self) -> BTreeSet<String> {
+    /// The names of the members that have left their service, each with whether it is failing.
+    pub(crate) fn leaving(&self) -> BTreeMap<String, bool> {
         let members = self.discovered.iter().flat_map(|it| it.values()).flatten();
-        members.filter(|it| it.is_leaving).map(DiscoveredMember::name).collect()
+        members.filter(|it| it.is_leaving).map(|it| (it.name(), it.is_failing)).collect()
     }
 
     pub(crate) fn advice(&self, name: &str, address: SocketAddr) -> Option<Advice> {

@@ -30,6 +30,8 @@ mod renames;
 
 /// Why a discovered member is draining.
 const LEFT: &str = "in maintenance or deregistered at its source, or without a usable address";
+/// The same for one that is not ready.
+const FAILING: &str = "stopping, or failing its check at its source";
 
 /// Every compiled pool, by name.
 pub type PoolMap = Arc<BTreeMap<String, Arc<Pool>>>;
@@ -356,8 +358,8 @@ fn compile(
             state.ramp_from(with.now_ms);
         }
         let advice = with.observed.advice(name, spec.socket_address());
-        let has_left = spec.weight == 0 && leaving.contains(&**name);
-        let left = has_left.then(|| LEFT.to_owned());
+        let is_failing = leaving.get(&**name).copied().filter(|_| spec.weight == 0);
+        let left = is_failing.map(|it| if it { FAILING } else { LEFT }.to_owned());
         let mut spec = spec.clone();
         let weight_fraction = advice.map_or(1.0, |advice| advice.follow(&mut spec));
         state.notes.set_agent(left.or_else(|| advice.map(|advice| advice.to_string())));
@@ -388,7 +390,8 @@ fn compile(
         Arc::new(Member {
             weight_fraction,
             is_cut_off,
-            refuses_sessions: with.is_meshed && spec.admin_state == AdminState::Disabled,
+            refuses_sessions: is_failing == Some(true)
+                || with.is_meshed && spec.admin_state == AdminState::Disabled,
             ..compile_member(&spec, name, state, with.socket_directories)
         })
     });

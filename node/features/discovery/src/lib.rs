@@ -113,7 +113,7 @@ impl Feature for Discovery {
             [sites::warnings::no_longer_allowed, sites::warnings::moved]
                 .map(|warn| warn(config, &it.name))
         });
-        let revoked = revoked.flatten();
+        let revoked = revoked.flatten().chain(sites::warnings::given_to_teams(config, is_edited));
         let withdrawn = sites::warnings::withdrawn(config, is_edited);
         revoked.chain(withdrawn).chain(sites::warnings::unprotected(config, is_edited)).collect()
     }

@@ -95,10 +95,11 @@ impl Members {
         let drained =
             before.into_iter().filter(|it| !is_edited || self.held.contains(&it.instance));
         self.leaving.extend(drained.map(|it| (DiscoveredMember { is_leaving: true, ..it }, until)));
-        self.leaving.retain(|(it, _)| {
+        self.leaving.retain_mut(|(it, _)| {
             // Its persistent sessions would fail.
-            let is_broken = has_stopped(it) || condition(it) == Some(Condition::NotReady);
-            (!is_broken || self.held.contains(&it.instance) && !has_stopped(it))
+            it.is_failing |=
+                condition(it) == Some(Condition::NotReady) && !self.held.contains(&it.instance);
+            !has_stopped(it)
                 && !addresses.contains(&it.address)
                 && !is_reused(it, listing, &self.aliases)
         });
@@ -189,6 +190,7 @@ impl Members {
                         address,
                         weight,
                         is_leaving: false,
+                        is_failing: false,
                     });
                     continue;
                 }
@@ -278,16 +280,28 @@ mod tests {
     use crate::listing::Location;
 
     /// The members after each listing. An instance is its name, the last octet of its address, and its condition. Its
-    /// service is the first letter of its name. A member that is leaving has a `-`.
+    /// service is the first letter of its name. A member that is leaving has a `-`, or a `!` if it is failing.
     fn after(service: &PoolService, listings: &[&[(&str, u8, Condition)]]) -> (Members, String) {
         let mut members = Members { held: ["a9".to_owned()].into(), ..Members::default() };
         for instances in listings {
             members.update(service, &listing(instances), Instant::now());
         }
-        let names =
-            members.all().into_iter().map(|it| it.instance + if it.is_leaving { "-" } else { "" });
-        let names = names.collect::<Vec<_>>().join(" ");
+        let names = names(&members);
         (members, names)
+    }
+
+    fn names(members: &Members) -> String {
+        let mark = |it: &DiscoveredMember| match (it.is_leaving, it.is_failing) {
+            (_, true) => "!",
+            (true, _) => "-",
+            _ => "",
+        };
+        members
+            .all()
+            .iter()
+            .map(|it| format!("{}{}", it.instance, mark(it)))
+            .collect::<Vec<_>>()
+            .join(" ")
     }
 
     fn listing(listing: &[(&str, u8, Condition)]) -> Listing {
@@ -311,7 +325,7 @@ mod tests {
         let service = PoolService::new("s", "a");
         let (mut members, names) = after(&service, &[BOTH, &[("a2", 2, Ready)]]);
         assert_eq!(names, "a2 a1-");
-        assert_eq!(after(&service, &[BOTH, &[("a1", 1, NotReady), ("a2", 2, Ready)]]).1, "a2");
+        assert_eq!(after(&service, &[BOTH, &[("a1", 1, NotReady), ("a2", 2, Ready)]]).1, "a2 a1!");
         let end = members.expire(Instant::now()).unwrap();
         assert_eq!((members.expire(end), members.all().len()), (None, 1));
         assert_eq!(after(&service, &[BOTH, &[("a2", 2, Ready)], BOTH]).1, "a1 a2");
@@ -342,7 +356,7 @@ mod tests {
         let (mut members, _) = after(&service, &[BOTH]);
         members.has_others = true;
         members.update(&service, &listing(&[("a1", 1, NotReady)]), Instant::now());
-        assert_eq!(members.all().iter().map(|it| &*it.instance).collect::<Vec<_>>(), ["a2"]);
+        assert_eq!(self::names(&members), "a2 a1!");
     }
 
     #[test]

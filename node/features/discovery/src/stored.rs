@@ -36,7 +36,7 @@ pub(crate) fn instance(member: &DiscoveredMember) -> Instance {
 }
 
 pub(crate) fn member((instance, address, weight): Instance) -> DiscoveredMember {
-    DiscoveredMember { instance, address, weight, is_leaving: false }
+    DiscoveredMember { instance, address, weight, is_leaving: false, is_failing: false }
 }
 
 /// A file that cannot be read counts as empty. `is_successor` says whether the process that wrote it is still running.

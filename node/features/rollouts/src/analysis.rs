@@ -15,9 +15,9 @@ const FAIL_Z: f64 = 3.5;
 const ERROR_MIN_COUNT: u64 = 5;
 /// How far the canary's share of 4xx responses may exceed the stable pool's, unless the limit for errors is higher. Clients
 /// cause most of them, so the limit is wide.
-const REFUSAL_LIMIT: f64 = 0.1;
+pub(crate) const REFUSAL_LIMIT: f64 = 0.1;
 /// The same for 3xx responses. A canary that loops, or that sends everyone to the sign-in page, causes no errors.
-const REDIRECT_LIMIT: f64 = 0.25;
+pub(crate) const REDIRECT_LIMIT: f64 = 0.25;
 /// Each pool must have served this many requests before the canary passes, or before its response time fails it.
 const SERVED_MIN_COUNT: u64 = 100;
 /// A canary may be slow for this long at the start of a step, while its caches and connections warm up.
@@ -248,7 +248,7 @@ impl Counts {
         }
     }
 
-    fn measurement(&self) -> PoolMeasurement {
+    pub(crate) fn measurement(&self) -> PoolMeasurement {
         let mut measurement = PoolMeasurement::default();
         (measurement.request_count, measurement.error_count) =
             (self.request_count, self.error_count);

@@ -3,7 +3,7 @@
 //! A change has no stable pool beside it, so its traffic is compared with the time before it, from the metrics history.
 //!
 //! Invariant: a change is confirmed only on evidence. In any other case, it is rolled back when its time is up. Too little
-//! traffic without a failure is evidence enough only if the rollback would fail every request.
+//! traffic without a failure is evidence enough only if the rollback may fail every request.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -30,6 +30,9 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 const LAST_CHECK: Duration = Duration::from_secs(5);
 /// Cache hits say nothing about the members, so this many other requests are needed.
 const UNCACHED_MIN_COUNT: u64 = 30;
+
+/// This many successes without a failure confirm a change whose rollback may find no server.
+const FLAWLESS_MIN_COUNT: u64 = 10;
 
 /// Runs until it is canceled. It sleeps while no such change is waiting.
 pub(crate) async fn run(app: &App) {
@@ -101,6 +104,18 @@ async fn check(app: &App, change: &ProvisionalChange) {
                 "change {index} had little traffic, but a rollback would return it to pool {pool}, which is down"
             ),
         ),
+        (Err(failed), None)
+            if is_last
+                && is_flawless(&failed, &measured)
+                && let Some(pool) = obstacles::unknown_rollback_target(config, change) =>
+        {
+            (
+                confirm,
+                format!(
+                    "change {index} had little traffic and no failure, and the earlier members of pool {pool} may have stopped"
+                ),
+            )
+        }
         // The status asks for a decision meanwhile.
         (Err(_), Some(_)) if !is_last => return,
         (Err(failed), _)
@@ -132,6 +147,15 @@ fn is_harmless(failed: &FailedCheck) -> bool {
     let after = failed.comparison.canary;
     failed.cause == CheckFailure::Inconclusive
         && after.request_count > 2 * (after.error_count + after.client_error_count)
+}
+
+/// Whether the check lacks only traffic, and nothing in the requests that it has seen speaks against the change.
+fn is_flawless(failed: &FailedCheck, measured: &[(ResourceRef, Periods)]) -> bool {
+    let served =
+        measured.iter().map(|(_, it)| it.after.success_count.saturating_sub(it.after.cached_count));
+    failed.cause == CheckFailure::Inconclusive
+        && served.sum::<u64>() >= FLAWLESS_MIN_COUNT
+        && measured.iter().all(|(_, it)| it.looks_unchanged())
 }
 
 /// When the rollouts that were rolled back or aborted since `since_s` had an effect, by site, in seconds since the Unix epoch.
@@ -258,6 +282,7 @@ fn judge(
         decide(&settings, &sum) != Verdict::Pass
             && decide(&settings, &sum.without(&it.1.sample())) == Verdict::Pass
     });
+    let doubtful = doubtful.or_else(|| measured.iter().find(|it| !it.1.looks_unchanged()));
     let (resource, evidence) =
         doubtful.map_or((None, evidence), |it| (Some(&it.0), it.1.evidence()));
     Err(failed(CheckFailure::Inconclusive, resource, &evidence))
@@ -389,6 +414,26 @@ mod tests {
             (CheckFailure::Inconclusive, 17)
         );
         assert_eq!(failed.resource.unwrap().name, "quiet");
+    }
+
+    #[test]
+    fn a_few_requests_look_unchanged_only_without_more_failures_or_delay() {
+        let timed = |counts, average_ms: u64| {
+            let mut period = minute(counts);
+            period.counts.buckets[0] = period.counts.request_count;
+            period.counts.sum_us = period.counts.request_count * average_ms * 1_000;
+            period
+        };
+        for (after, average_ms, expected) in [
+            ([19, 1, 0], 30, true),
+            ([19, 0, 1], 20, false),
+            ([12, 8, 0], 20, false),
+            ([20, 0, 0], 900, false),
+        ] {
+            let (before, after) = (timed([100, 0, 0], 20), timed(after, average_ms));
+            let periods = Periods { before, after, duration_s: 60, is_narrowed: false };
+            assert_eq!(periods.looks_unchanged(), expected, "{periods:?}");
+        }
     }
 
     #[test]

@@ -8,7 +8,8 @@ use ballast_model::plan::needs;
 use ballast_model::spec::site::rollout::RolloutSettings;
 use ballast_model::status::{NodeReport, NodeStatus};
 use ballast_model::{
-    AdminState, Config, Kind, Plan, PoolSpec, ProvisionalChange, Resource, ResourceRef,
+    AdminState, Config, DnsMember, Kind, MemberSpec, Plan, PoolService, PoolSpec,
+    ProvisionalChange, Resource, ResourceRef,
 };
 
 use crate::analysis::Sample;
@@ -95,8 +96,8 @@ pub(crate) fn find(
     })
 }
 
-/// A pool without an available member to which the rollback of `change` would return clients. The old version's servers are
-/// often stopped as soon as the traffic has moved.
+/// A pool without an available member or a listed instance, to which the rollback of `change` would return clients.
+/// The old version's servers are often stopped as soon as the traffic has moved.
 pub(crate) fn dead_rollback_target(
     config: &Config,
     change: &ProvisionalChange,
@@ -105,13 +106,37 @@ pub(crate) fn dead_rollback_target(
     let earlier = config.edited(change.rollback_edits(), 0, 0).ok()?;
     let affected = affected_by(config, change.touched().collect());
     let (needed, were_needed) = (needed(config, &affected), needed(&earlier, &affected));
-    let mut outages = nodes.iter().flat_map(|it| &it.status).flat_map(|it| &it.pool_outages);
-    let dead = outages.find(|outage| {
-        // The rollback may repair a pool that the change affects.
-        let pool = ResourceRef { kind: Kind::Pool, name: outage.pool.clone() };
-        !affected.contains(&pool) && were_needed.difference(&needed).any(|it| it.1 == pool.name)
+    // The rollback may repair a pool that the change affects.
+    let targets = were_needed.difference(&needed).filter_map(|it| config.pools.get(&it.1));
+    let mut targets = targets
+        .filter(|it| !affected.contains(&ResourceRef { kind: Kind::Pool, name: it.name.clone() }));
+    let dead = targets.find(|pool| {
+        nodes.iter().flat_map(|it| &it.status).any(|node| {
+            node.pool_outages.iter().any(|it| it.pool == pool.name)
+                || is_abandoned(&pool.name, &pool.spec, &node.discovery)
+        })
     });
-    dead.map(|it| it.pool.clone())
+    dead.map(|it| it.name.clone())
+}
+
+/// A pool whose rollback would return clients only to members that no pool has now. Nothing shows whether they still run.
+pub(crate) fn unknown_rollback_target(
+    config: &Config,
+    change: &ProvisionalChange,
+) -> Option<String> {
+    let entries = |pool: &PoolSpec| -> Vec<String> {
+        let members = pool.members.iter().map(MemberSpec::endpoint);
+        let hosts = pool.dns_members.iter().map(DnsMember::name);
+        members.chain(hosts).chain(pool.services.iter().map(PoolService::key)).collect()
+    };
+    let earlier = config.edited(change.rollback_edits(), 0, 0).ok()?;
+    let affected = affected_by(&earlier, change.touched().collect());
+    let known: BTreeSet<_> = config.pools.iter().flat_map(|it| entries(&it.spec)).collect();
+    let mut pools = needed(&earlier, &affected).into_iter().map(|it| it.1);
+    pools.find(|name| {
+        let entries = earlier.pools.get(name).map(|it| entries(&it.spec)).unwrap_or_default();
+        !entries.is_empty() && entries.iter().all(|it| !known.contains(it))
+    })
 }
 
 /// Whether the pool's recent requests went to other members than the enabled ones, as persistent sessions do during a drain.

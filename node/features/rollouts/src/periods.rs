@@ -12,7 +12,7 @@ use ballast_telemetry::{FailureReason, Outcome};
 use ballast_timeline::{Ask, Columns, Grid, SAMPLE_INTERVAL_S, Subject, names};
 use futures_util::future::join_all;
 
-use crate::analysis::{Counts, Sample};
+use crate::analysis::{Counts, REDIRECT_LIMIT, REFUSAL_LIMIT, Sample};
 
 /// The length of the period before the change.
 const BEFORE_S: u64 = 5 * 60;
@@ -36,6 +36,8 @@ const NARROWED_MIN_SHARE: f64 = 0.9;
 const QUIET_MIN_COUNT: u64 = 3;
 /// Fewer requests show that too, if the earlier share of successes makes their failure this unlikely.
 const QUIET_MAX_CHANCE: f64 = 0.02;
+/// How much the average of a few response times may rise by chance, besides doubling.
+const NOISE_US: u64 = 20_000;
 /// With fewer requests, a step of the history does not show the usual error rate.
 const STEP_MIN_COUNT: u64 = 20;
 /// How far the share of errors in a step must exceed the usual one to be an incident.
@@ -84,6 +86,16 @@ impl Periods {
         before.success_count > before.counts.request_count / 2
             && (after.counts.request_count > 0 || self.is_narrowed)
             && after.success_count == 0
+    }
+
+    /// Whether the requests since the change are like those before it, without regard to how few they are.
+    pub(crate) fn looks_unchanged(&self) -> bool {
+        let [before, after] = [self.before, self.after].map(|it| it.counts.measurement());
+        let ([errors, refusals, redirects], later) = (before.percents(), after.percents());
+        later[0] <= errors
+            && later[1] <= refusals + 100.0 * REFUSAL_LIMIT
+            && later[2] <= redirects + 100.0 * REDIRECT_LIMIT
+            && (before.request_count == 0 || after.average_us <= 2 * before.average_us + NOISE_US)
     }
 
     /// Whether the change took away a domain, an address or a port, and with it all of a steady traffic.

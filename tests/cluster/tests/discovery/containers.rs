@@ -185,9 +185,36 @@ async fn a_label_does_not_take_a_domain_that_a_rollback_would_return() -> Result
     for is_confirmed in [false, true] {
         pair.expect_problem("discovery_site_refused", Some("shop.test belongs to")).await?;
         let change = client.apply_with(&file("old.test"), &options).await?.value.index;
-        pair.expect_problem("discovery_site_refused", Some("would block the rollback")).await?;
+        pair.expect_problem("discovery_site_refused", Some("conflict with the rollback")).await?;
         pair.ctl(&format!("{} {change}", if is_confirmed { "confirm" } else { "undo" })).await?;
     }
+    pair.expect_members(&["a"]).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Podman and root; run `cargo xtask discovery`"]
+async fn a_label_does_not_publish_containers_that_a_rollback_would_protect_again() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let podman = Podman::start(&lab.host("podman", 40)?)?;
+    let sites = json!({ "domains": ["*.test"], "virtual_servers": ["http"] });
+    let pair =
+        Pair::start(&lab, json!({ "type": "docker", "url": podman.url(), "sites": sites })).await?;
+    let file = |service: &str| {
+        let protections = json!([{ "name": "office", "allow_sources": ["192.0.2.0/24"] }]);
+        let site = json!({ "domains": ["staff.example"], "virtual_servers": ["http"], "pool": "staff", "protections": protections });
+        let pool = json!({ "services": [{ "source": "src", "service": service }] });
+        json!({ "pools": [{ "name": "staff", "spec": pool }], "sites": [{ "name": "staff", "spec": site }] })
+    };
+    pair.cluster.apply(&file("shop")).await?;
+    podman
+        .run_origin("a", &["--label=ballast.service=shop", "--label=ballast.domains=shop.test"])
+        .await?;
+    let mut options = ballast_client::ApplyOptions::default();
+    options.confirm_within_ms = Some(600_000);
+    let change = pair.cluster.client().apply_with(&file("next"), &options).await?.value.index;
+    pair.expect_problem("discovery_site_refused", Some("conflict with the rollback")).await?;
+    ensure!(pair.ctl("get site shop").await.is_err());
+    pair.cluster.client().confirm(change).await?;
     pair.expect_members(&["a"]).await
 }
 

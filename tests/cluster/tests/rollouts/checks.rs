@@ -200,6 +200,21 @@ async fn a_check_with_little_traffic_does_not_roll_back_to_a_dead_pool() -> Resu
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_check_with_little_traffic_does_not_roll_back_to_members_that_it_cannot_see() -> Result<()>
+{
+    let lab = Lab::loopback()?;
+    let mut shop = Shop::start(Cluster::one_node(&lab).await?, |_| {}).await?;
+    shop.file["pools"][0]["spec"] = shop.file["pools"][1]["spec"].clone();
+    let (client, mut options) = (shop.cluster.client(), ballast_client::ApplyOptions::default());
+    (options.confirm_within_ms, options.write.auto_confirm) = (Some(60_000), true);
+    client.apply_with(&shop.file, &options).await?;
+    let _load = Generator::start(shop.cluster.nodes[0].host().socket(shop.port), 2.0, true, 1);
+    let is_settled = async || client.unconfirmed().await.is_ok_and(|it| it.is_empty());
+    wait_for("the check", LIMIT, is_settled).await?;
+    shop.expect("a=b", "v2").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_check_does_not_compare_with_the_time_of_an_aborted_rollout() -> Result<()> {
     let lab = Lab::loopback()?;
     let mut shop = Shop::start(Cluster::one_node(&lab).await?, |_| {}).await?;

@@ -52,7 +52,10 @@ impl State {
                 true => {
                     waiting.before_others.extend(again.iter().map(|it| before.edit_to_restore(it)));
                 }
-                false => waiting.changed_since.extend(again),
+                // The rollback does not revert a rollout.
+                false => waiting.changed_since.extend(
+                    again.into_iter().filter(|it| !is_rollout_step(before, &self.config, it)),
+                ),
             }
         }
     }
@@ -104,6 +107,17 @@ impl State {
             current.map_or(Precondition::Absent, |it| Precondition::Revision(it.revision())),
         ))
     }
+}
+
+/// Whether `resource` is a site of which only the rollout has changed.
+fn is_rollout_step(before: &Config, after: &Config, resource: &ResourceRef) -> bool {
+    let [old, new] = [before, after]
+        .map(|it| it.sites.get(&resource.name).filter(|_| resource.kind == Kind::Site));
+    old.zip(new).is_some_and(|(old, new)| {
+        let mut spec = old.spec.clone();
+        spec.rollout.clone_from(&new.spec.rollout);
+        old.spec.rollout != new.spec.rollout && spec == new.spec && old.labels == new.labels
+    })
 }
 
 impl Config {

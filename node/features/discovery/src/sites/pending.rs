@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 
 use ballast_model::{AnyDraft, Command, Config, Edit, Kind, Origin, Precondition, State, message};
 
-use super::{Claims, Plan, Refusal, allows_domain, is_customized, is_own};
+use super::{Claims, Plan, Refusal, allows_domain, bypass, is_customized, is_own};
 
-/// Turns such changes in `plan` into refusals. An example is a site that takes a domain that the rollback would return.
+/// Turns the changes in `plan` into refusals if their sites would block a rollback, for example by taking a domain that it
+/// returns, or would be refused after it.
 pub(crate) fn hold(state: &State, claims: &Claims, plan: &mut Plan) {
     let can_roll_back = |config: &Config, change: u64| {
         let mut state = state.clone();
@@ -14,13 +15,22 @@ pub(crate) fn hold(state: &State, claims: &Claims, plan: &mut Plan) {
         let undo = Command::new(Origin::default(), 0, state.undo_command(change, None));
         state.check(&undo).is_ok()
     };
-    let pending = state.cluster.provisional.iter().map(|it| it.index);
-    for change in pending.take_while(|_| !plan.changes.is_empty()).collect::<Vec<_>>() {
-        if !can_roll_back(&state.config, change) {
+    for waiting in &state.cluster.provisional {
+        let change = waiting.index;
+        if plan.changes.is_empty() || !can_roll_back(&state.config, change) {
             continue;
         }
-        let blocking = plan.changes.extract_if(.., |_, edits| {
-            state.config.edited(edits, 0, 0).is_ok_and(|it| !can_roll_back(&it, change))
+        let earlier = state.config.edited(waiting.rollback_edits(), 0, 0).ok();
+        let earlier = earlier.as_ref().map(|it| (it, it.guarded()));
+        let would_bypass = |service: &String| {
+            let mut sources = claims.iter().filter(|it| it.0.service == *service).map(|it| &it.1);
+            let Some((earlier, guarded)) = &earlier else { return false };
+            state.config.sites.get(service).is_none()
+                && sources.any(|it| bypass((earlier, guarded), service, it).is_some())
+        };
+        let blocking = plan.changes.extract_if(.., |service, edits| {
+            would_bypass(service)
+                || state.config.edited(edits, 0, 0).is_ok_and(|it| !can_roll_back(&it, change))
         });
         for (service, _) in blocking {
             let Some((_, source)) = claims.iter().find(|it| it.0.service == service) else {
@@ -28,7 +38,7 @@ pub(crate) fn hold(state: &State, claims: &Claims, plan: &mut Plan) {
             };
             let why = message!(
                 "discovery.change_unconfirmed",
-                "its site would block the rollback of change {change}, so it waits until that change is confirmed",
+                "its site would conflict with the rollback of change {change}, so it waits until that change is confirmed",
                 change
             );
             plan.refusals.push(Refusal { source: source.clone(), service, why });

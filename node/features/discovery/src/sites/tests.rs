@@ -152,6 +152,15 @@ fn every_access_control_that_the_label_site_lacks_withdraws_it() {
 }
 
 #[test]
+fn a_team_that_gets_the_domain_of_a_site_is_warned_of() {
+    let (config, _) = apply(&config(), &["a blog blog.test"], true);
+    let team = json!({ "name": "web", "spec": { "label": "team=web", "domains": ["blog.test"] } });
+    let config = with(&config, Kind::Team, team);
+    let warning_count = |team| warnings::given_to_teams(&config, &|_, name| name == team).len();
+    assert_eq!((warning_count("web"), warning_count("hr")), (1, 0));
+}
+
+#[test]
 fn a_protected_wildcard_warns_of_the_open_sites_below_it() {
     let (config, _) = apply(&config(), &["a early early.int.test", "a shop shop.test"], true);
     let site = json!({

@@ -25,6 +25,27 @@ pub(crate) fn no_longer_allowed(config: &Config, source: &str) -> Option<Warning
     Some(Warning::about("label_domains_revoked", Kind::DiscoverySource, source, message))
 }
 
+/// Warns of the domains of sites from labels that belong to an edited team.
+pub(crate) fn given_to_teams(config: &Config, is_edited: Selector<'_>) -> Vec<Warning> {
+    let sites = config.sites.iter().take_while(|_| !config.discovery_sources.is_empty());
+    let warnings = sites.filter(|it| is_own(&it.labels)).filter_map(|site| {
+        let (domain, team) = site.spec.domains.iter().find_map(|domain| {
+            Some((domain, config.team_of_domain(domain).filter(|it| is_edited(Kind::Team, &it.name))?))
+        })?;
+        let mut services = config.pools.get(&site.name)?.spec.services.iter();
+        let settings = services.find_map(|it| config.discovery_sources.get(&it.source)?.spec.sites.as_ref())?;
+        let message = message!(
+            "discovery.domain_given_to_team",
+            "container labels cannot use its domains, so site {name} will lose {domain} in {seconds} s",
+            name = site.name,
+            domain,
+            seconds = settings.delete_after_s
+        );
+        Some(Warning::about("label_domains_revoked", Kind::Team, &team.name, message).naming(Kind::Site, &site.name))
+    });
+    warnings.collect()
+}
+
 /// Warns of the sites of a source that are on a virtual server that its settings no longer list.
 pub(crate) fn moved(config: &Config, source: &str) -> Option<Warning> {
     let settings = config.discovery_sources.get(source)?.spec.sites.as_ref()?;

@@ -77,7 +77,8 @@ impl Authority {
                 Ok(authority) => return Some(authority),
                 Err(error) => message!(
                     "mesh.ca_unusable",
-                    "cannot issue valid mesh certificates ({error}); name constraints on URIs or directory names are not supported",
+                    "cannot issue valid mesh certificates ({error}); name constraints on URIs or directory names, and multi-valued \
+                     names in the subject, are not supported",
                     error
                 ),
             }

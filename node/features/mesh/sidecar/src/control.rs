@@ -65,7 +65,7 @@ pub(super) async fn run(sidecar: &Sidecar) -> anyhow::Error {
                 Some(Refusal::Revoked) => {
                     sidecar.state_dir.clear();
                     return anyhow!(
-                        "this workload has been revoked; it needs a new token to enroll again"
+                        "this workload has been revoked, and its identity is now deleted; start the sidecar again with a new token"
                     );
                 }
                 Some(Refusal::Invalid) if sidecar.credentials.identity().is_none() => {

@@ -74,7 +74,7 @@ async fn enroll(
     }
     // A former primary must not get calls again just because it needed a new token.
     let drained = matches!(credential, Credential::Token(_))
-        && snapshot.state.mesh.find(&service, &name).is_some_and(|it| it.1.drained);
+        && snapshot.state.mesh.was_drained(&service, &name, peer.ip().to_canonical());
     let id = WorkloadId::random();
     let lifetime_s = config.mesh().map_or(0, |mesh| mesh.spec.certificate_lifetime_s.into());
     let authorities = server.traffic.mesh.authorities(config).map_err(unavailable)?;
@@ -124,7 +124,7 @@ pub(super) async fn readmit(
     let change = MeshChange::Enroll {
         id,
         service: service.clone(),
-        drained: state.mesh.find(service, &name).is_some_and(|it| it.1.drained),
+        drained: state.mesh.was_drained(service, &name, peer.ip().to_canonical()),
         name: name.clone(),
         credential: Credential::Certificate,
     };

@@ -130,9 +130,24 @@ def wait_for_promotion(api: Client, site: str, wait_s: int, changed: bool) -> di
         if rollout["state"] == "promoted":
             return rollout
         if rollout["state"] not in ACTIVE or time.monotonic() >= deadline:
-            message = f"the canary was not promoted (state {rollout['state']}): {rollout.get('comparison')}"
-            raise ClientError(message, changed=changed)
+            message = f"the canary was not promoted (state {rollout['state']})"
+            raise ClientError(message + evidence(rollout.get("comparison") or {}), changed=changed)
         time.sleep(1)
+
+
+def evidence(comparison: dict[str, Any]) -> str:
+    """The measurements of both pools, as the rest of a sentence."""
+    if comparison.get("is_canary_down"):
+        return "; it had no available member"
+    counts = {"errors": "error_count", "retries": "retry_count", "4xx": "client_error_count", "3xx": "redirect_count"}
+    text = ""
+    for role in ("canary", "stable"):
+        if measured := comparison.get(role):
+            figures = ", ".join(f"{name}: {measured.get(key, 0)}" for name, key in counts.items())
+            average_ms = measured.get("average_us", 0) / 1000
+            text += f"; the {role} pool had {measured.get('request_count', 0)} requests"
+            text += f" ({figures}, average time: {average_ms:.1f} ms)"
+    return text
 
 
 def act(module: AnsibleModule, api: Client) -> dict[str, Any]:

@@ -11,7 +11,7 @@ diagnoses! {
         /// A service that others call has no healthy workload in a pool that receives calls.
         NoWorkload(Critical, "mesh_no_workload") { service: String, pool: String }
         about Subject::new(Kind::MeshService, service);
-        says "calls to pool {pool} of mesh service {service} fail, because it has no healthy workload";
+        says "calls to pool {pool} of mesh service {service} fail, because it has no healthy workload that is in service";
         /// A service denies calls from a caller that is configured to make them.
         CallsDenied(Critical, "mesh_calls_denied") { service: String, caller: String }
         about Subject::new(Kind::MeshService, service);

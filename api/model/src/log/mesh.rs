@@ -340,7 +340,8 @@ impl MeshRegistry {
         found.map(|it| &**it.1)
     }
 
-    /// Whether a sidecar that enrolls with `name` from `source` was drained before. Its last entry may have a suffix.
+    /// Whether a sidecar that enrolls with `name` from `source` was drained before. The last entry of that machine decides,
+    /// which may have a suffix. If there is none, the entry with that name does.
     pub fn was_drained(&self, service: &str, name: &str, source: IpAddr) -> bool {
         let own = self.workloads.iter().filter(|(id, it)| {
             it.service == service
@@ -348,7 +349,7 @@ impl MeshRegistry {
                 && (it.name == name || it.name == suffixed(name, id))
         });
         let latest = own.max_by_key(|it| it.1.since_ms);
-        latest.into_iter().chain(self.find(service, name)).any(|it| it.1.drained)
+        latest.or_else(|| self.find(service, name)).is_some_and(|it| it.1.drained)
     }
 
     /// The IDs of the revoked workloads.

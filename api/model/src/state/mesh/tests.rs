@@ -324,16 +324,24 @@ fn after_a_restore_a_standby_does_not_share_the_calls_of_a_member_that_only_the_
 }
 
 #[test]
-fn a_drain_is_found_for_a_machine_whose_workload_has_a_suffix() {
-    let mut state = shop();
-    let token = add_token(&mut state, false);
-    for id in ["a", "b"] {
-        let (service, name, credential) = ("orders".to_owned(), "db".to_owned(), token.clone());
-        let change =
-            MeshChange::Enroll { id: id.to_owned(), service, name, credential, drained: id == "b" };
-        state.change_mesh(&change, 1).unwrap();
-        register(&mut state, id, 1, WorkloadState::Healthy, "orders");
+fn a_sidecar_that_enrolls_again_gets_the_drain_of_its_own_machine() {
+    // The second workload has a suffix, and the third machine is new.
+    for (drained_id, expected) in [("a", [true, false, true]), ("b", [false, true, false])] {
+        let mut state = shop();
+        let token = add_token(&mut state, false);
+        for id in ["a", "b"] {
+            let (service, name, credential) = ("orders".to_owned(), "db".to_owned(), token.clone());
+            let change = MeshChange::Enroll {
+                id: id.to_owned(),
+                service,
+                name,
+                credential,
+                drained: id == drained_id,
+            };
+            state.change_mesh(&change, 1).unwrap();
+            register(&mut state, id, 1, WorkloadState::Healthy, "orders");
+        }
+        let was_drained = |last| state.mesh.was_drained("orders", "db", [10, 0, 0, last].into());
+        assert_eq!(b"abc".map(was_drained), expected);
     }
-    let was_drained = |last| state.mesh.was_drained("orders", "db", [10, 0, 0, last].into());
-    assert_eq!([b'a', b'b', b'c'].map(was_drained), [false, true, false]);
 }

@@ -44,6 +44,13 @@ pub struct Discovery {
     pub watcher: Option<Arc<Watcher>>,
 }
 
+impl Discovery {
+    /// What the labels that this node sees ask for.
+    fn claims(&self) -> sites::Claims {
+        sites::claims(self.watcher.as_ref().map(|it| it.statuses()).unwrap_or_default().iter())
+    }
+}
+
 impl Feature for Discovery {
     fn schemas(&self) -> utoipa::openapi::OpenApi {
         #[derive(OpenApi)]
@@ -92,8 +99,7 @@ impl Feature for Discovery {
         if before.config.discovery_sources.is_empty() || before.config.sites.is_same(&after.sites) {
             return Ok(());
         }
-        let claims =
-            sites::claims(self.watcher.as_ref().map(|it| it.statuses()).unwrap_or_default().iter());
+        let claims = self.claims();
         let Some(site) = sites::deleted_in_vain(&before.config, after, &claims) else {
             return Ok(());
         };
@@ -114,7 +120,8 @@ impl Feature for Discovery {
                 .map(|warn| warn(config, &it.name))
         });
         let revoked = revoked.flatten().chain(sites::warnings::given_to_teams(config, is_edited));
-        let withdrawn = sites::warnings::withdrawn(config, is_edited);
+        let withdrawn = sites::warnings::withdrawn(config, is_edited).into_iter();
+        let withdrawn = withdrawn.chain(sites::warnings::published(config, &self.claims()));
         revoked.chain(withdrawn).chain(sites::warnings::unprotected(config, is_edited)).collect()
     }
 

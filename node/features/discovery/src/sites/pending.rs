@@ -2,35 +2,38 @@
 
 use std::collections::BTreeMap;
 
-use ballast_model::{AnyDraft, Command, Config, Edit, Kind, Origin, Precondition, State, message};
+use ballast_model::{
+    AnyDraft, Command, Config, Edit, Kind, Origin, Outcome, Precondition, State, message,
+};
 
 use super::{Claims, Plan, Refusal, allows_domain, bypass, is_customized, is_own};
 
 /// Turns the changes in `plan` into refusals if their sites would block a rollback, for example by taking a domain that it
 /// returns, or would be refused after it.
 pub(crate) fn hold(state: &State, claims: &Claims, plan: &mut Plan) {
-    let can_roll_back = |config: &Config, change: u64| {
+    let rolled_back = |config: &Config, change: u64| {
         let mut state = state.clone();
         state.config = config.clone();
         let undo = Command::new(Origin::default(), 0, state.undo_command(change, None));
-        state.check(&undo).is_ok()
+        matches!(state.rehearse(u64::MAX, &undo), Outcome::Applied { .. }).then_some(state.config)
     };
-    for waiting in &state.cluster.provisional {
-        let change = waiting.index;
-        if plan.changes.is_empty() || !can_roll_back(&state.config, change) {
-            continue;
+    for change in state.cluster.provisional.iter().map(|it| it.index) {
+        if plan.changes.is_empty() {
+            return;
         }
-        let earlier = state.config.edited(waiting.rollback_edits(), 0, 0).ok();
-        let earlier = earlier.as_ref().map(|it| (it, it.guarded()));
+        let Some(earlier) = rolled_back(&state.config, change) else { continue };
+        let guarded = earlier.guarded();
         let would_bypass = |service: &String| {
             let mut sources = claims.iter().filter(|it| it.0.service == *service).map(|it| &it.1);
-            let Some((earlier, guarded)) = &earlier else { return false };
             state.config.sites.get(service).is_none()
-                && sources.any(|it| bypass((earlier, guarded), service, it).is_some())
+                && sources.any(|it| bypass((&earlier, &guarded), service, it).is_some())
         };
         let blocking = plan.changes.extract_if(.., |service, edits| {
             would_bypass(service)
-                || state.config.edited(edits, 0, 0).is_ok_and(|it| !can_roll_back(&it, change))
+                || state
+                    .config
+                    .edited(edits, 0, 0)
+                    .is_ok_and(|it| rolled_back(&it, change).is_none())
         });
         for (service, _) in blocking {
             let Some((_, source)) = claims.iter().find(|it| it.0.service == service) else {

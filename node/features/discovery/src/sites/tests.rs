@@ -161,6 +161,15 @@ fn a_team_that_gets_the_domain_of_a_site_is_warned_of() {
 }
 
 #[test]
+fn a_change_that_frees_containers_warns_that_their_labels_will_publish_them() {
+    let (config, claims) = (config(), parse(&["b payroll payroll.test"]));
+    assert!(warnings::published(&config, &claims).is_none());
+    let site = json!({ "domains": ["pay.example"], "virtual_servers": ["http"], "pool": "own" });
+    let moved = with(&config, Kind::Site, json!({ "name": "pay", "spec": site }));
+    assert!(warnings::published(&moved, &claims).is_some());
+}
+
+#[test]
 fn a_protected_wildcard_warns_of_the_open_sites_below_it() {
     let (config, _) = apply(&config(), &["a early early.int.test", "a shop shop.test"], true);
     let site = json!({

@@ -7,7 +7,7 @@ use ballast_model::plan::{Guarded, Warning};
 use ballast_model::spec::site::{ANY_DOMAIN, covers};
 use ballast_model::{Config, Kind, SiteSpec, message};
 
-use super::{bypass, is_customized, is_own};
+use super::{Claims, bypass, is_customized, is_own, plan};
 
 /// Warns of the domains that a source's sites have, and that its settings do not allow.
 pub(crate) fn no_longer_allowed(config: &Config, source: &str) -> Option<Warning> {
@@ -23,6 +23,24 @@ pub(crate) fn no_longer_allowed(config: &Config, source: &str) -> Option<Warning
         count = lost.count() + 1
     );
     Some(Warning::about("label_domains_revoked", Kind::DiscoverySource, source, message))
+}
+
+/// Warns of the sites that labels will create now, such as for containers that a protected site has stopped using.
+pub(crate) fn published(config: &Config, claims: &Claims) -> Option<Warning> {
+    let mut waiting =
+        claims.iter().filter(|it| config.sites.get(&it.0.service).is_none()).peekable();
+    waiting.peek()?;
+    let mut changes = plan(config, (claims, &BTreeSet::new()), |_, _| false).changes;
+    changes.retain(|service, _| config.sites.get(service).is_none());
+    let (claim, source) = waiting.find(|it| changes.contains_key(&it.0.service))?;
+    let message = message!(
+        "discovery.site_published",
+        "container labels will now publish site {name} ({domain}), which has no protections (new sites: {count})",
+        name = claim.service,
+        domain = claim.domain,
+        count = changes.len()
+    );
+    Some(Warning::about("label_site_published", Kind::DiscoverySource, source, message))
 }
 
 /// Warns of the domains of sites from labels that belong to an edited team.

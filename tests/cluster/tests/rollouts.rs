@@ -441,7 +441,11 @@ async fn a_protected_site_is_not_rolled_out_to_containers_that_another_pool_serv
     let refusal = format!("{:?}", shop.roll_out().await.err().context("it has started")?);
     ensure!(refusal.contains("pool public selects too"), "{refusal}");
     shop.file["pools"][1]["spec"]["services"][0]["service"] = "other".into();
-    shop.cluster.apply(&shop.file).await?;
+    let mut options = ballast_client::ApplyOptions::default();
+    options.confirm_within_ms = Some(600_000);
+    let change = shop.cluster.client().apply_with(&shop.file, &options).await?.value.index;
+    ensure!(shop.roll_out().await.is_err(), "a rollback would return the service to that pool");
+    shop.cluster.client().confirm(change).await?;
     shop.roll_out().await
 }
 

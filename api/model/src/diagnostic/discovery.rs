@@ -39,6 +39,12 @@ diagnoses! {
         about Subject::member(pool, name);
         says "pool {pool} ignores {count} of the instances of {name}: {error}";
 
+        /// A site from labels serves an address that another pool has behind access controls, for example as a static member.
+        SiteExposes(Warning, "discovery_site_exposes") { name: String, address: String, pool: String }
+        about Subject::new(Kind::Site, name);
+        says "site {name}, which container labels have created, serves {address} without the access controls in front of pool \
+              {pool}; remove the label ballast.domains, or protect the site";
+
         /// A container's labels ask for a site or domain that it cannot have.
         SiteRefused(Warning, "discovery_site_refused") { discovery_source: String, name: String, error: String }
         about Subject::new(Kind::DiscoverySource, discovery_source);

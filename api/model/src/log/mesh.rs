@@ -102,6 +102,9 @@ pub struct Registration {
     /// Whether its sidecar has not checked the application since a drain, during which that may have been replaced.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_unverified: bool,
+    /// Whether its sidecar has no `--pool`, and so moves to any new first pool of its service.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub follows_first_pool: bool,
 }
 
 /// A further port of a workload.
@@ -273,6 +276,7 @@ impl MeshChange {
                 || it.ca_generation.is_some()
                 || it.is_restored
                 || it.is_unverified
+                || it.follows_first_pool
         };
         let is_new = match self {
             Self::CreateToken { token, .. } => token.ca_fingerprint.is_some(),

@@ -40,7 +40,8 @@ pub struct ServiceStatus {
     pub pool: String,
     /// The entry in the pool's `services`, as `source/service`, followed by its port and tags if it has any.
     pub service: String,
-    /// Number of members, without those that are being drained because they have left.
+    /// Number of members, without those that are being drained because they have left. If they are only kept, drained ones
+    /// are left out too.
     pub member_count: usize,
     /// Whether the source has responded without a healthy, usable instance. The members are then the last known ones.
     pub is_empty: bool,

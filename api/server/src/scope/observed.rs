@@ -95,7 +95,7 @@ pub fn limit_diagnostics(scope: &Scope, config: &Config, all: &mut Vec<Diagnosti
             return Some(NotifierProblem::Failing { notifier, node, error }.into());
         }
         // The labels of a shared source name the sites and domains of others.
-        if diagnostic.code == "discovery_site_refused" {
+        if matches!(&*diagnostic.code, "discovery_site_refused" | "discovery_site_exposes") {
             return None;
         }
         // A resource that only another location has is reported on that location, which may be shared.

@@ -19,6 +19,9 @@ use crate::stored;
 /// How much longer a member that has left stays if an operator has taken it out of service. A drain waits for its requests.
 const HELD_TIME: Duration = Duration::from_secs(3_600);
 
+/// Instances whose checks fail within this time of the last one's are kept together with it.
+const COMMON_FAILURE_TIME: Duration = Duration::from_secs(15);
+
 /// Two instances that are listed at one address for this long are one server under two names.
 const ALIAS_TIME: Duration = Duration::from_secs(30);
 
@@ -75,7 +78,18 @@ impl Members {
         };
         self.is_empty = found.is_empty();
         if found.iter().all(|it| self.held.contains(&it.instance)) {
-            let kept = self.present.iter().filter(|member| {
+            // When something that all instances depend on fails, their checks fail one after another.
+            let drain_time = Duration::from_secs(service.drain_s.into());
+            let recent = self.leaving.iter().filter(|(it, until)| {
+                it.is_failing
+                    && !listing.is_complete
+                    && now + drain_time < *until + COMMON_FAILURE_TIME
+                    && condition(it) == Some(Condition::NotReady)
+            });
+            let recent: Vec<_> = recent
+                .map(|it| DiscoveredMember { is_leaving: false, is_failing: false, ..it.0.clone() })
+                .collect();
+            let kept = self.present.iter().chain(&recent).filter(|member| {
                 found
                     .iter()
                     .all(|it| it.instance != member.instance && it.address != member.address)
@@ -251,7 +265,11 @@ impl Members {
         ServiceStatus {
             pool: pool.to_owned(),
             service: service.to_owned(),
-            member_count: self.present.len(),
+            member_count: self
+                .present
+                .iter()
+                .filter(|it| !self.is_empty || !self.held.contains(&it.instance))
+                .count(),
             is_empty: self.is_empty,
             is_from_earlier_entry,
             not_ready: self.not_ready.clone(),
@@ -421,6 +439,18 @@ mod tests {
         moved.instances[1].ips = vec![[10, 0, 0, 2].into()];
         members.update(&service, &moved, Instant::now());
         assert_eq!(members.all().iter().map(|it| &*it.instance).collect::<Vec<_>>(), ["a2"]);
+    }
+
+    #[test]
+    fn instances_that_fail_shortly_before_the_last_one_are_kept_with_it() {
+        let service = PoolService::new("s", "a");
+        for (delay, expected) in [(Duration::ZERO, "a2 a1"), (COMMON_FAILURE_TIME, "a2 a1!")] {
+            let (mut members, _) =
+                after(&service, &[BOTH, &[("a1", 1, NotReady), ("a2", 2, Ready)]]);
+            let failed = listing(&[("a1", 1, NotReady), ("a2", 2, NotReady)]);
+            members.update(&service, &failed, Instant::now() + delay);
+            assert_eq!(names(&members), expected);
+        }
     }
 
     #[test]

@@ -93,7 +93,15 @@ pub(crate) fn all(state: &State, nodes: &[NodeReport]) -> Problems {
         };
         Diagnostic::from(problem).with_error_key(it.why.key.as_deref())
     });
-    Problems { causes, faults: faults.collect(), ..Problems::default() }
+    let exposed = nodes()
+        .filter(|_| !claims.is_empty())
+        .flat_map(|it| sites::exposed::problems(config, &it.members));
+    let exposed = exposed.collect::<BTreeMap<_, _>>().into_values().take(REFUSAL_MAX_COUNT);
+    Problems {
+        causes,
+        faults: exposed.map(Diagnostic::from).chain(faults).collect(),
+        ..Problems::default()
+    }
 }
 
 /// Whether a rollout has replaced this pool of a label site, and nothing else uses it. Its containers are expected to stop.

@@ -17,6 +17,7 @@ use ballast_model::{
     Rejection, Resource, ResourceRef, SiteSpec, Spec, message,
 };
 
+pub(crate) mod exposed;
 pub(crate) mod managed;
 pub(crate) mod pending;
 pub(crate) mod task;
@@ -258,8 +259,11 @@ fn refusal(
     if let Some(team) = config.team_of_domain(domain) {
         return Some(taken(domain, Kind::Team, &team.name));
     }
-    let mut sites =
-        settings.virtual_servers.iter().filter_map(|server| config.site_for(server, domain));
+    // A name that is served on an internal port must not appear on a public one. A site keeps a domain that it already has.
+    let is_held = config.sites.get(service).is_some_and(|it| it.spec.domains.contains(domain));
+    let servers = config.virtual_servers.iter().map(|it| &it.name);
+    let servers = servers.filter(|it| !is_held || settings.virtual_servers.contains(it));
+    let mut sites = servers.filter_map(|server| config.site_for(server, domain));
     let other = sites.find(|site| {
         site.name != *service
             && site.spec.domains.iter().any(|it| it != ANY_DOMAIN && covers(it, domain))

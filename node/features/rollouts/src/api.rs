@@ -8,12 +8,13 @@ use ballast_api::context::call::Call;
 use ballast_api::context::route::{Access, Route};
 use ballast_api::peers::reports::reports;
 use ballast_clock::now_ms;
+use ballast_model::resource::Labels;
 use ballast_model::spec::policy::Action;
 use ballast_model::spec::site::rollout::{Rollout, RolloutAction, RolloutSettings, RolloutState};
 use ballast_model::status::NodeStatus;
 use ballast_model::{
-    AnyDraft, AnyResource, Config, FieldErrors, Kind, Message, PoolService, PoolSpec, Resource,
-    Role, SiteSpec, message,
+    AnyDraft, AnyResource, EditAction, FieldErrors, Kind, Message, PoolService, Role, SiteSpec,
+    State, message,
 };
 
 use crate::controller::unconfirmed_change;
@@ -132,12 +133,12 @@ async fn start(call: &Call) -> Answer {
             );
             errors.push("pool", "not_allowed", message);
         }
-        if let Some(pool) = stable_pool.as_ref().and_then(|it| bypass(config, site, [it, &settings.pool])) {
+        if let Some((pool, labels)) = stable_pool.as_ref().and_then(|it| bypass(&call.app.snapshot().state, site, [it, &settings.pool])) {
             let message = message!(
                 "rollout.service_exposed",
                 "has a service that pool {pool} selects too, where the site's protections do not apply; use another service, or \
-                 remove it from that pool",
-                pool = if call.scope().sees(&pool.labels) { &pool.name } else { "…" }
+                 remove it from that pool and confirm that change",
+                pool = if call.scope().sees(&labels) { &pool } else { "…" }
             );
             errors.push("pool", "not_allowed", message);
         }
@@ -160,12 +161,10 @@ fn check_confirmed(call: &Call, pool: &str) -> Answer<()> {
     )))
 }
 
-/// A third pool through which clients could reach the canary's containers without the site's protections.
-fn bypass<'a>(
-    config: &'a Config,
-    site: &SiteSpec,
-    pools: [&String; 2],
-) -> Option<&'a Resource<PoolSpec>> {
+/// The name and labels of a third pool through which clients could reach the canary's containers without the site's
+/// protections, now or after the rollback of an unconfirmed change.
+fn bypass(state: &State, site: &SiteSpec, pools: [&String; 2]) -> Option<(String, Labels)> {
+    let config = &state.config;
     let canary = config.pools.get(pools[1]).filter(|_| site.has_guards())?;
     let is_container = |it: &&PoolService| {
         config.discovery_sources.get(&it.source).is_some_and(|it| it.spec.sites.is_some())
@@ -173,8 +172,16 @@ fn bypass<'a>(
     let services: Vec<_> = canary.spec.services.iter().filter(is_container).collect();
     let is_shared =
         |other: &PoolService| services.iter().any(|it| config.is_same_service(it, other));
-    let mut others = config.pools.iter().filter(|it| !pools.contains(&&it.name));
-    others.find(|it| it.spec.services.iter().any(is_shared)).map(AsRef::as_ref)
+    let edits = state.cluster.provisional.iter().flat_map(|it| it.rollback_edits());
+    let earlier = edits.filter_map(|edit| {
+        let EditAction::Put { draft, .. } = &edit.action else { return None };
+        let AnyDraft::Pool(pool) = &**draft else { return None };
+        Some((&pool.name, &pool.labels, &pool.spec))
+    });
+    let mut all = config.pools.iter().map(|it| (&it.name, &it.labels, &it.spec)).chain(earlier);
+    let found =
+        all.find(|(name, _, spec)| !pools.contains(name) && spec.services.iter().any(is_shared))?;
+    Some((found.0.clone(), found.1.clone()))
 }
 
 /// The pool that `settings` would replace. Reports an error if there is none, or if no request can reach it.

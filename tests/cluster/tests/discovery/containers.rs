@@ -220,6 +220,34 @@ async fn a_label_does_not_publish_containers_that_a_rollback_would_protect_again
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs Podman and root; run `cargo xtask discovery`"]
+async fn the_status_reports_a_label_site_whose_container_is_a_protected_static_member() -> Result<()>
+{
+    let lab = Lab::loopback()?;
+    let podman = Podman::start(&lab.host("podman", 40)?)?;
+    let sites = json!({ "domains": ["*.test"], "virtual_servers": ["http"] });
+    let pair =
+        Pair::start(&lab, json!({ "type": "docker", "url": podman.url(), "sites": sites })).await?;
+    podman
+        .run_origin("a", &["--label=ballast.service=shop", "--label=ballast.domains=shop.test"])
+        .await?;
+    pair.expect_members(&["a"]).await?;
+    let status = pair.cluster.status().await?;
+    let member = status.nodes[0].status.iter().flat_map(|it| &it.members).next();
+    let address: std::net::SocketAddr = member.context("no member")?.address.parse()?;
+    let pool = json!({ "members": [{ "address": address.ip(), "port": address.port() }] });
+    for (protections, problem) in
+        [(json!([{ "name": "closed", "deny": true }]), Some("pool staff")), (json!([]), None)]
+    {
+        let site = json!({ "domains": ["staff.example"], "virtual_servers": ["http"], "pool": "staff", "protections": protections });
+        let file = json!({ "pools": [{ "name": "staff", "spec": pool }], "sites": [{ "name": "staff", "spec": site }] });
+        pair.cluster.apply(&file).await?;
+        pair.expect_problem("discovery_site_exposes", problem).await?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Podman and root; run `cargo xtask discovery`"]
 async fn the_rollback_of_a_source_removes_the_sites_that_its_change_allowed() -> Result<()> {
     let lab = Lab::loopback()?;
     let podman = Podman::start(&lab.host("podman", 40)?)?;

@@ -147,10 +147,12 @@ impl State {
                     it.state() == WorkloadState::Healthy
                         && !it.registration.failing_pools.contains(&pool.name)
                 };
-                let renamed = orphans
-                    .remove(&service.name)
-                    .filter(|_| !workloads.iter().any(|it| serves(it.0)));
-                workloads.extend(renamed.into_iter().flatten());
+                let is_empty = !workloads.iter().any(|it| serves(it.0));
+                let moves = |it: &Workload| {
+                    is_empty || it.registration.follows_first_pool || it.service != service.name
+                };
+                let renamed = orphans.remove(&service.name).into_iter().flatten();
+                workloads.extend(renamed.filter(|it| moves(it.0)));
                 let members = members(workloads, pool);
                 let has_standby = members.iter().any(|it| it.priority > 0);
                 let spec = PoolSpec {

@@ -345,3 +345,21 @@ fn a_sidecar_that_enrolls_again_gets_the_drain_of_its_own_machine() {
         assert_eq!(b"abc".map(was_drained), expected);
     }
 }
+
+#[test]
+fn a_workload_stays_in_a_renamed_pool_while_others_have_already_moved() {
+    for (follows_first_pool, member_count) in [(true, 2), (false, 1)] {
+        let mut state = shop();
+        let token = add_token(&mut state, false);
+        for (id, pool) in [("a", "orders"), ("b", "former")] {
+            enroll(&mut state, id, &token, 1).unwrap();
+            register(&mut state, id, 1, WorkloadState::Healthy, pool);
+        }
+        let registration =
+            Registration { follows_first_pool, ..state.mesh.workloads["b"].registration.clone() };
+        state
+            .change_mesh(&MeshChange::Register([("b".to_owned(), registration)].into()), 1)
+            .unwrap();
+        assert_eq!(members(&state, "orders").len(), member_count);
+    }
+}

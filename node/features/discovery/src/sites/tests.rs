@@ -170,6 +170,21 @@ fn a_change_that_frees_containers_warns_that_their_labels_will_publish_them() {
 }
 
 #[test]
+fn a_label_does_not_take_the_domain_of_a_site_on_another_virtual_server() {
+    let server =
+        json!({ "protocol": "http", "addresses": ["0.0.0.0"], "ports": [81], "sites_only": true });
+    let site = json!({ "domains": ["wiki.test"], "virtual_servers": ["inner"], "pool": "own" });
+    let with_site = |config: &Config| {
+        let config = with(config, Kind::VirtualServer, json!({ "name": "inner", "spec": server }));
+        with(&config, Kind::Site, json!({ "name": "inner", "spec": site }))
+    };
+    let claims = ["a wiki wiki.test"];
+    assert_eq!(apply(&with_site(&config()), &claims, true).1, ["discovery.domain_taken"]);
+    let (earlier, _) = apply(&config(), &claims, true);
+    assert_eq!(domains(&apply(&with_site(&earlier), &claims, true).0, "wiki"), "wiki.test");
+}
+
+#[test]
 fn a_protected_wildcard_warns_of_the_open_sites_below_it() {
     let (config, _) = apply(&config(), &["a early early.int.test", "a shop shop.test"], true);
     let site = json!({

@@ -72,6 +72,8 @@ pub struct SidecarStatus {
     pub pool: Option<String>,
     /// Its mTLS port.
     pub address: Option<SocketAddr>,
+    /// Whether it was started without `--pool`.
+    pub follows_first_pool: bool,
     /// Whether it was started with `--standby`.
     pub standby: bool,
     /// The result of a check that its application fails only because it has another role, such as that of a replica.

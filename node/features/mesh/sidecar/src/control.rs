@@ -243,6 +243,7 @@ impl Session<'_> {
         let address = arguments.app.map(|_| address);
         let mut status = SidecarStatus {
             address,
+            follows_first_pool: arguments.pool.is_none(),
             standby: arguments.standby,
             pinned_ca: arguments.ca_fingerprint.clone(),
             version: env!("CARGO_PKG_VERSION").to_owned(),

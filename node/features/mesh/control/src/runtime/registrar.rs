@@ -63,6 +63,7 @@ fn outdated(mesh: &Mesh, state: &State) -> BTreeMap<String, Registration> {
             failing_pools: if knows_all { status.failing_pools.clone() } else { BTreeSet::new() },
             ca_generation: status.ca_generation.filter(|_| knows_all),
             is_restored: false,
+            follows_first_pool: status.follows_first_pool && knows_all,
             is_unverified: status.has_rechecked.is_some_and(|has_rechecked| {
                 knows_all && (workload.drained || stored.is_unverified && !has_rechecked)
             }),

@@ -320,6 +320,7 @@ fn bounded(status: SidecarStatus) -> SidecarStatus {
         address: status
             .address
             .filter(|it| !it.ip().is_unspecified() && !it.ip().is_multicast() && it.port() != 0),
+        follows_first_pool: status.follows_first_pool,
         standby: status.standby,
         role_reason: status.role_reason.map(text),
         failing_pools: status

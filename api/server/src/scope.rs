@@ -279,6 +279,7 @@ fn check_after(
         message!("scope.labels_required", "must match your account's scope ({scope})", scope)
     });
     mesh::check_port(scope, after, is, errors);
+    discovery::check_sources(scope, after, was, is, errors);
     discovery::check_services(after, was, is, errors);
     let named = |resource: &AnyResource| resource.to_draft().references();
     // That a site is on a virtual server gives it no other right to it.

@@ -2,9 +2,37 @@
 
 use ballast_model::resource::Labels;
 use ballast_model::spec::discovery_source::CONTROLLER;
-use ballast_model::{AnyResource, Config, FieldErrors, Kind, PoolService, message};
+use ballast_model::{AnyResource, Config, FieldErrors, Kind, PoolService, Scope, message};
 
 use crate::base::controlled::{LABEL, SUSPENDED};
+
+/// Refuses another service or port of a source that the account cannot see. A pool may keep its reference to such a source.
+pub(super) fn check_sources(
+    scope: &Scope,
+    config: &Config,
+    was: Option<&AnyResource>,
+    is: &AnyResource,
+    errors: &mut FieldErrors,
+) {
+    let (Some(AnyResource::Pool(old)), AnyResource::Pool(new)) = (was, is) else { return };
+    for (index, service) in new.spec.services.iter().enumerate() {
+        let mut given =
+            old.spec.services.iter().filter(|it| it.source == service.source).peekable();
+        let is_hidden =
+            config.discovery_sources.get(&service.source).is_some_and(|it| !scope.sees(&it.labels));
+        if is_hidden
+            && given.peek().is_some()
+            && !given.any(|it| it.service == service.service && it.port == service.port)
+        {
+            errors.at(&format!("/spec/services/{index}/service"), "outside_scope", || {
+                message!(
+                    "scope.source_not_shared",
+                    "is in a source that is not shared, so only an administrator can select it"
+                )
+            });
+        }
+    }
+}
 
 /// Refuses a service that has a site from labels, or that such a site was rolled out to. The new pool would bypass that site's
 /// protections, and protecting the new pool would get the site withdrawn.
@@ -63,6 +91,34 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_pool_keeps_only_its_own_service_of_a_source_that_is_not_shared() {
+        let config = |service: &str, labels: serde_json::Value| {
+            let source = json!({ "name": "src", "labels": labels, "spec": { "type": "consul", "url": "http://consul.test:8500" } });
+            let pool = json!({ "name": "web", "spec": { "services": [{ "source": "src", "service": service }] } });
+            let edits = [(Kind::DiscoverySource, source), (Kind::Pool, pool)]
+                .map(|(kind, it)| Edit::put(read_draft(kind, it, "").unwrap(), kind.field()));
+            Config::default().edited(&edits, 1, 1).unwrap()
+        };
+        let scope: Scope = serde_json::from_value(json!(["team=blog"])).unwrap();
+        let was = config("blog", json!({})).resource(Kind::Pool, "web");
+        for (service, labels, is_allowed) in [
+            ("blog", json!({}), true),
+            ("shop", json!({}), false),
+            ("shop", json!({ "shared": "true" }), true),
+        ] {
+            let (config, mut errors) = (config(service, labels), FieldErrors::default());
+            check_sources(
+                &scope,
+                &config,
+                was.as_ref(),
+                &config.resource(Kind::Pool, "web").unwrap(),
+                &mut errors,
+            );
+            assert_eq!(errors.is_empty(), is_allowed, "{service}");
+        }
+    }
 
     #[test]
     fn the_guard_follows_a_label_site_to_its_new_pool() {

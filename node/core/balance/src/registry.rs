@@ -50,6 +50,7 @@ pub struct PoolRegistry {
     generation: u64,
     /// What is to take effect with the next [`PoolRegistry::settle`].
     orders: Vec<Order>,
+    departed: renames::Departed,
     /// The persistence groups, by name.
     groups: HashMap<String, Arc<Group>>,
 }
@@ -84,6 +85,7 @@ impl PoolRegistry {
             observed: Observed::default(),
             generation: 0,
             orders: Vec::new(),
+            departed: renames::Departed::default(),
             groups: HashMap::new(),
         }
     }
@@ -107,6 +109,7 @@ impl PoolRegistry {
         if self.source.as_ref().is_some_and(|source| source.is_same(&config.pools)) {
             return changes;
         }
+        let before = (!config.mesh_services.is_empty()).then(|| Arc::clone(&self.pools));
         for resource in config.pools.iter() {
             let existing = self.pools.get(&resource.name);
             if existing.is_some_and(|pool| is_current(pool, resource)) {
@@ -133,6 +136,17 @@ impl PoolRegistry {
                 }
             }
             renames::of_pools(&deleted, &self.pools, now_ms);
+        }
+        if let Some(before) = before {
+            let earlier: Vec<_> = changes
+                .compiled
+                .iter()
+                .chain(&changes.removed)
+                .filter_map(|it| before.get(it))
+                .cloned()
+                .collect();
+            let meshed = changes.compiled.iter().filter(|it| config.mesh_service_of(it).is_some());
+            self.departed.follow(&earlier, meshed.filter_map(|it| self.pools.get(it)));
         }
         self.groups.retain(|_, group| !group.is_empty());
         self.source = Some(config.pools.clone());

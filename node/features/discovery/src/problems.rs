@@ -37,10 +37,13 @@ pub(crate) fn all(state: &State, nodes: &[NodeReport]) -> Problems {
             services.entry((&service.pool, &service.service)).or_default().push((node, service));
         }
     }
-    let mut unused = Vec::new();
+    let claims = sites::claims(nodes().flat_map(|it| &it.discovery));
+    let knows_claims = nodes().flat_map(|it| &it.discovery).all(|it| it.is_connected);
+    let (mut unused, mut expiring) = (Vec::new(), Vec::new());
     for ((pool, name), seen) in services {
         if seen.iter().any(|it| it.1.member_count > 0 && !it.1.is_empty) {
             unused.extend(sites::unused(config, pool));
+            expiring.extend(sites::expiring(config, pool, &claims).filter(|_| knows_claims));
         }
         // Unless members are kept, the problem of the ignored instances says it all.
         let empty = || {
@@ -74,7 +77,6 @@ pub(crate) fn all(state: &State, nodes: &[NodeReport]) -> Problems {
             causes.push(Diagnostic::from(problem).with_error_key(status.error_key.as_deref()));
         }
     }
-    let claims = sites::claims(nodes().flat_map(|it| &it.discovery));
     let mut refusals = if claims.is_empty() {
         Vec::new()
     } else {
@@ -85,7 +87,7 @@ pub(crate) fn all(state: &State, nodes: &[NodeReport]) -> Problems {
     refusals.extend(
         unused.into_iter().filter(|it| claims.iter().any(|claim| claim.0.service == it.service)),
     );
-    let faults = refusals.into_iter().take(REFUSAL_MAX_COUNT).map(|it| {
+    let faults = refusals.into_iter().chain(expiring).take(REFUSAL_MAX_COUNT).map(|it| {
         let problem = DiscoveryProblem::SiteRefused {
             discovery_source: it.source,
             name: it.service,

@@ -133,6 +133,25 @@ pub(crate) fn plan(
                 && !part.domain().is_some_and(|it| contested.contains(it))
         };
         let delay_s = |part: &Part| if is_awaited(part) { 0 } else { settings.delete_after_s };
+        // An edited site outlives its containers. Its time must begin only when it no longer counts as edited.
+        let is_kept = claimed.is_empty()
+            && is_customized(config, name)
+            && config
+                .sites
+                .get(name)
+                .is_some_and(|it| it.spec.domains.iter().all(|it| allows_domain(settings, it)));
+        if is_kept {
+            let edit = config
+                .sites
+                .get(name)
+                .filter(|it| is_own(&it.labels))
+                .and_then(|it| follow_source(it, settings, false));
+            let edits: Vec<_> = edit.into_iter().collect();
+            if !edits.is_empty() && config.edited(&edits, 0, 0).is_ok() {
+                plan.changes.insert(name.to_owned(), edits);
+            }
+            continue;
+        }
         claimed.extend(unclaimed.into_iter().filter(|it| !is_over((name, it), delay_s(it))));
         // After a rollout to another pool, the labels no longer describe the site's containers, so its domains stay as they are.
         if let Some(site) = config.sites.get(name).filter(|it| it.spec.pool != name) {
@@ -358,6 +377,24 @@ pub(crate) fn unused(config: &Config, service: &str) -> Option<Refusal> {
         service
     );
     Some(Refusal { source, service: service.to_owned(), why })
+}
+
+/// The notice that a site will be deleted, because none of its containers asks for it.
+pub(crate) fn expiring(config: &Config, service: &str, claims: &Claims) -> Option<Refusal> {
+    config.sites.get(service).filter(|it| is_own(&it.labels) && !is_customized(config, service))?;
+    let source = config.pools.get(service)?.spec.services.first()?.source.clone();
+    let seconds = config.discovery_sources.get(&source)?.spec.sites.as_ref()?.delete_after_s;
+    let why = message!(
+        "discovery.site_expiring",
+        "no container has the label ballast.domains, so its site will be deleted within {seconds} s although it has members; \
+         add that label, or edit the site to keep it",
+        seconds
+    );
+    claims.iter().all(|it| it.0.service != service).then(|| Refusal {
+        source,
+        service: service.to_owned(),
+        why,
+    })
 }
 
 /// A site that a change deletes, and that the labels would create again.

@@ -363,6 +363,20 @@ async fn an_enabled_workload_gets_no_calls_on_the_health_from_before_its_drain()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_revocation_closes_the_connections_to_a_workload_that_has_left_its_pool() -> Result<()> {
+    let mut shop = Shop::on_one_node().await?;
+    let connection = connect_to_db(shop.web[0].local(shop.ports.db)).await?;
+    // The workload fails this check, and its connections stay open.
+    let spec = json!({ "type": "tcp", "tcp": { "steps": [{ "send": "a", "expect": "b" }] }, "interval_ms": 500, "timeout_ms": 200 });
+    let file = json!({ "monitors": [{ "name": "never", "spec": spec }], "pools": [{ "name": "db", "spec": { "monitors": ["never"] } }] });
+    shop.cluster.apply(&file).await?;
+    shop.db.wait_for_state(&shop.cluster, WorkloadState::Unhealthy).await?;
+    shop.db.process()?.sigstop()?;
+    shop.cluster.client().revoke_workload("db", "db-1").await?;
+    wait_for_close(connection).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_revocation_that_misses_a_caller_of_the_same_name_fails() -> Result<()> {
     let mut shop = Shop::on_one_node().await?;
     let mut twin =

@@ -30,7 +30,9 @@ impl MemberState {
                 former.admin.set(self.admin.state(), self.admin.drain_until_ms());
             }
         }
+        all.iter().for_each(|it| self.pass_cut_off_to(it));
         let mut members = self.inherited.members.lock().unwrap_or_else(PoisonError::into_inner);
+        all.retain(|former| members.iter().all(|it| it.as_ptr() != Arc::as_ptr(former)));
         members.extend(all.iter().map(Arc::downgrade));
     }
 

@@ -43,6 +43,14 @@ impl MemberState {
         };
         if self.reset.0.swap(policy, Relaxed) != policy {
             self.queue.note_member_change();
+            self.former_members().iter().for_each(|it| self.pass_cut_off_to(it));
+        }
+    }
+
+    /// If it is a workload that is cut off, so are the connections that it has inherited from `former`.
+    pub(super) fn pass_cut_off_to(&self, former: &Self) {
+        if self.reset.0.load(Relaxed) == RESET_ALWAYS {
+            former.reset.0.store(RESET_ALWAYS, Relaxed);
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use ballast_model::resource::Labels;
 
@@ -41,6 +41,37 @@ pub(super) fn of_pools(deleted: &[Arc<Pool>], pools: &PoolMap, now_ms: u64) {
             let former = open.remove(&(&pool.resource().labels, heir.address));
             former.into_iter().flatten().for_each(|it| heir.state.inherit(it));
         }
+    }
+}
+
+/// The mesh workloads that have left a pool, by name and address, for as long as they have connections. One that is revoked
+/// returns as a member that is cut off, which must close those too.
+#[derive(Debug, Default)]
+pub(super) struct Departed(HashMap<(Arc<str>, SocketAddr), Vec<Weak<MemberState>>>);
+
+impl Departed {
+    /// Notes the members that were removed from the `earlier` pools, and passes their connections to those of the `meshed` ones.
+    pub(super) fn follow<'a>(
+        &mut self,
+        earlier: &[Arc<Pool>],
+        meshed: impl Iterator<Item = &'a Arc<Pool>>,
+    ) {
+        for member in earlier.iter().flat_map(|it| it.members()).filter(|it| it.state.is_removed())
+        {
+            let states = self.0.entry((Arc::clone(&member.name), member.address)).or_default();
+            states.extend(
+                member.state.former_members().iter().chain([&member.state]).map(Arc::downgrade),
+            );
+        }
+        for member in meshed.flat_map(|it| it.members()) {
+            let states = self.0.remove(&(Arc::clone(&member.name), member.address));
+            states
+                .iter()
+                .flatten()
+                .filter_map(Weak::upgrade)
+                .for_each(|it| member.state.inherit(&it));
+        }
+        self.0.retain(|_, states| states.iter().any(|it| it.strong_count() > 0));
     }
 }
 

@@ -185,6 +185,25 @@ fn a_label_does_not_take_the_domain_of_a_site_on_another_virtual_server() {
 }
 
 #[test]
+fn the_time_of_a_site_without_labels_runs_only_while_it_is_not_edited() {
+    let (created, _) = apply(&config(), &["a blog blog.test"], true);
+    let site = json!({ "domains": ["blog.test"], "virtual_servers": ["http"], "pool": "own" });
+    let edited =
+        with(&created, Kind::Site, json!({ "name": "blog", "labels": own_labels(), "spec": site }));
+    for (config, is_running) in [(&edited, false), (&created, true)] {
+        let mut is_asked = false;
+        plan(config, (&Claims::new(), &BTreeSet::new()), |_, _| {
+            is_asked = true;
+            false
+        });
+        assert_eq!(
+            (is_asked, expiring(config, "blog", &Claims::new()).is_some()),
+            (is_running, is_running)
+        );
+    }
+}
+
+#[test]
 fn a_protected_wildcard_warns_of_the_open_sites_below_it() {
     let (config, _) = apply(&config(), &["a early early.int.test", "a shop shop.test"], true);
     let site = json!({

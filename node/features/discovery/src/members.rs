@@ -374,7 +374,7 @@ mod tests {
         let (mut members, _) = after(&service, &[BOTH]);
         members.has_others = true;
         members.update(&service, &listing(&[("a1", 1, NotReady)]), Instant::now());
-        assert_eq!(self::names(&members), "a2 a1!");
+        assert_eq!(names(&members), "a2 a1!");
     }
 
     #[test]

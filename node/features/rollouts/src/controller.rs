@@ -101,7 +101,7 @@ fn next(rollout: &Rollout, report: &Report) -> Option<(Rollout, &'static str)> {
         _ if report.is_down => Some((rolled_back, "the canary had no available member")),
         Verdict::TooManyErrors => Some((rolled_back, "the canary had too many errors")),
         Verdict::TooSlow => Some((rolled_back, "the canary was too slow")),
-        Verdict::Pass if must_wait => None,
+        Verdict::Pass if must_wait || report.has_broken_member => None,
         Verdict::Pass if rollout.state == RolloutState::Running && report.is_ready => {
             Some((next.advanced(), "the canary was within its limits"))
         }
@@ -128,6 +128,7 @@ mod tests {
                 is_ready: true,
                 is_down: false,
                 is_stable_down: false,
+                has_broken_member: false,
                 waiting_counts: [9, waiting_count],
                 open_counts: [9, waiting_count],
             };
@@ -136,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn a_step_waits_until_stalled_responses_would_have_timed_out() {
+    fn a_step_waits_for_stalled_responses_and_for_a_broken_member() {
         let mut rollout = Rollout::new(RolloutSettings::new("v2"), "v1").advanced();
         rollout.settings.step_s = 20;
         let pool = Counts { request_count: 1_000, ..Counts::default() };
@@ -150,10 +151,12 @@ mod tests {
                 is_ready: true,
                 is_down: false,
                 is_stable_down: false,
+                has_broken_member: false,
                 waiting_counts: [0, 0],
                 open_counts: [0, open_count],
             };
             assert_eq!(next(&rollout, &report).is_some(), passes);
+            assert!(next(&rollout, &Report { has_broken_member: true, ..report }).is_none());
         }
     }
 }

@@ -6,10 +6,10 @@ use ballast_api::context::app::App;
 use ballast_model::check::CheckFailure;
 use ballast_model::plan::needs;
 use ballast_model::spec::site::rollout::RolloutSettings;
-use ballast_model::status::{NodeReport, NodeStatus};
+use ballast_model::status::{MemberStatus, NodeReport, NodeStatus};
 use ballast_model::{
-    AdminState, Config, DnsMember, Kind, MemberSpec, Plan, PoolService, PoolSpec,
-    ProvisionalChange, Resource, ResourceRef,
+    Action, AdminState, Config, DnsMember, Kind, MemberSpec, Persistence, Plan, PoolService,
+    PoolSpec, ProvisionalChange, Resource, ResourceRef,
 };
 
 use crate::analysis::Sample;
@@ -47,6 +47,10 @@ pub(crate) fn find(
     // A pool that was already down, and that the change leaves alone, is not the change's fault.
     let new: BTreeSet<_> = needed.difference(&were_needed).map(|it| &it.1).collect();
     let nodes = || nodes.iter().flat_map(|it| &it.status);
+    let recent = |pool: &String| {
+        let pools = nodes().flat_map(|it| &it.pools).filter(|it| it.name == *pool);
+        pools.fold((0, 0), |sum, it| (sum.0 + it.recent.count, sum.1 + it.recent.failed_count))
+    };
     let mut pools =
         config.pools.iter().filter(|it| new.contains(&it.name) || is_affected(&it.name));
     let harm = |pool: &Resource<PoolSpec>| {
@@ -78,9 +82,11 @@ pub(crate) fn find(
                 || old.dns_members != new.dns_members
                 || old.services != new.services
         });
-        let is_broken =
-            has_new_members && nodes().any(|it| has_broken_member(&pool.name, it, change.at_ms));
-        if (is_down || is_broken) && is_needed {
+        let mut members = nodes().flat_map(|it| &it.members).filter(|it| it.pool == pool.name);
+        let has_broken_member = has_new_members && members.any(|it| is_broken(it, change.at_ms));
+        let (count, failed_count) = recent(&pool.name);
+        let has_only_failed = new.contains(&pool.name) && count > 0 && failed_count == count;
+        if (is_down || has_broken_member || has_only_failed) && is_needed {
             return Some(CheckFailure::Unavailable);
         }
         if is_untried(&pool.name, &nodes()) {
@@ -91,8 +97,17 @@ pub(crate) fn find(
             && has_only_sampled_requests(config, &pool.name, affected))
         .then_some(CheckFailure::Hanging)
     };
-    pools.find_map(|it| {
+    let found = pools.find_map(|it| {
         Some((harm(it)?, Some(ResourceRef { kind: Kind::Pool, name: it.name.clone() })))
+    });
+    let is_unvisited = |(user, pool): &(&ResourceRef, String)| {
+        splits_new_clients(config, user, pool) && recent(pool).0 == 0
+    };
+    found.or_else(|| {
+        needed
+            .difference(&were_needed)
+            .any(is_unvisited)
+            .then_some((CheckFailure::Inconclusive, None))
     })
 }
 
@@ -183,13 +198,21 @@ fn is_down_or_failing(pool: &str, node: &NodeStatus) -> bool {
 
 /// Whether an enabled member has never responded, and has failed requests since `since_ms`. Retries hide that from clients
 /// whose requests can be repeated.
-fn has_broken_member(pool: &str, node: &NodeStatus, since_ms: u64) -> bool {
-    node.members.iter().any(|it| {
-        it.pool == pool
-            && it.admin_state == AdminState::Enabled
-            && it.responses.count == 0
-            && it.failures_in_row >= FAILURE_MIN_COUNT
-            && it.last_error.as_ref().is_some_and(|it| it.at_ms >= since_ms)
+pub(crate) fn is_broken(member: &MemberStatus, since_ms: u64) -> bool {
+    member.admin_state == AdminState::Enabled
+        && member.responses.count == 0
+        && member.failures_in_row >= FAILURE_MIN_COUNT
+        && member.last_error.as_ref().is_some_and(|it| it.at_ms >= since_ms)
+}
+
+/// Whether `user` is a site that gives `pool` a share of its new clients, and keeps the others where they are.
+fn splits_new_clients(config: &Config, user: &ResourceRef, pool: &str) -> bool {
+    let site = config.sites.get(&user.name).filter(|_| user.kind == Kind::Site);
+    site.is_some_and(|site| {
+        site.spec.routes.iter().filter(|it| it.enabled).any(|route| {
+            *route.persistence.as_ref().unwrap_or(&site.spec.persistence) != Persistence::default()
+                && matches!(&route.action, Action::Split(it) if it.pools.iter().any(|it| it.pool == pool && it.percent > 0))
+        })
     })
 }
 

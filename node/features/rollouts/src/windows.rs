@@ -22,7 +22,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::analysis::{Counts, RECENT_S, SLICE_S, Sample};
-use crate::obstacles::FAILURE_MIN_COUNT;
+use crate::obstacles::{FAILURE_MIN_COUNT, is_broken};
 use crate::{Rollouts, Site, Sources, Traffic, rollouts};
 
 /// Path below `/peer/v1/`.
@@ -86,6 +86,9 @@ pub(crate) struct Report {
     /// Whether only the canary has one, so that a rollback would take the site down.
     #[serde(default)]
     pub(crate) is_stable_down: bool,
+    /// Whether a member of the canary fails all its requests. Clients with persistent sessions each meet it only once.
+    #[serde(default)]
+    pub(crate) has_broken_member: bool,
     /// The requests that wait for a response from the stable pool, and from the canary.
     #[serde(default)]
     pub(crate) waiting_counts: [u64; 2],
@@ -156,6 +159,7 @@ impl Windows {
             is_ready: is_ready && !overlaps,
             is_down: !is_ready && serves(stable) && !self.is_failing(stable),
             is_stable_down: serves(canary) && !serves(stable),
+            has_broken_member: members[1].iter().any(|it| is_broken(it, 0)),
             open_counts: members.each_ref().map(|it| it.iter().map(|it| it.in_flight).sum()),
             waiting_counts: members.map(|it| it.iter().map(waiting_count).sum()),
         })
@@ -250,6 +254,7 @@ pub(crate) async fn gather(app: &App, site: &Site, rollout: &Rollout) -> Option<
             [0, 1].map(|i| all.waiting_counts[i].saturating_add(other.waiting_counts[i]));
         all.open_counts = [0, 1].map(|i| all.open_counts[i].saturating_add(other.open_counts[i]));
         all.is_down |= other.is_down;
+        all.has_broken_member |= other.has_broken_member;
         all.is_stable_down |= other.is_stable_down;
         all
     })

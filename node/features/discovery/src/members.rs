@@ -82,6 +82,7 @@ impl Members {
             let drain_time = Duration::from_secs(service.drain_s.into());
             let recent = self.leaving.iter().filter(|(it, until)| {
                 it.is_failing
+                    && !self.present.is_empty()
                     && !listing.is_complete
                     && now + drain_time < *until + COMMON_FAILURE_TIME
                     && condition(it) == Some(Condition::NotReady)

@@ -13,6 +13,7 @@ diagnoses! {
         about Subject::new(Kind::DiscoverySource, discovery_source).on(node);
         says "node {node} cannot read discovery source {discovery_source}, so {meanwhile}: {error}",
             meanwhile = match relayed_by {
+                Some(other) if *has_no_members => phrase!("it relies on node {other}, which has supplied no members", other),
                 Some(other) => phrase!("it takes its members from node {other}", other),
                 None if *has_no_members => phrase!("its pools have no members from that source"),
                 None => phrase!("its pools keep their last members"),

@@ -379,7 +379,7 @@ mod tests {
             ([67, 0, 0], 1, true),
             ([9, 0, 0], 2, true),
             ([9, 0, 0], 1, false),
-            ([60, 30, 0], 2, false),
+            ([16, 8, 0], 2, false),
         ] {
             let (before, after) = (minute(before), minute([0, failed_count, 0]));
             let periods = Periods { before, after, duration_s: 60, is_narrowed: false };

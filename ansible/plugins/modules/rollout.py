@@ -142,7 +142,8 @@ def evidence(comparison: dict[str, Any]) -> str:
     counts = {"errors": "error_count", "retries": "retry_count", "4xx": "client_error_count", "3xx": "redirect_count"}
     text = ""
     for role in ("canary", "stable"):
-        if measured := comparison.get(role):
+        measured = comparison.get(role)
+        if measured:
             figures = ", ".join(f"{name}: {measured.get(key, 0)}" for name, key in counts.items())
             average_ms = measured.get("average_us", 0) / 1000
             text += f"; the {role} pool had {measured.get('request_count', 0)} requests"

@@ -10,7 +10,7 @@ use ballast_model::mesh::{
 };
 use ballast_model::status::ClusterStatus;
 use ballast_test_support::wait::wait_for_some;
-use ballast_test_support::{Cluster, Lab, Sidecar, process, wait_for};
+use ballast_test_support::{Cluster, Lab, Origin, Sidecar, process, wait_for};
 
 use super::lifecycle::{ensure_no_loss, post};
 use super::upgrade::{Database, Queries, Session};
@@ -264,6 +264,33 @@ async fn the_former_entry_of_a_sidecar_that_enrolled_again_does_not_hold_up_a_ro
     let former =
         workloads.iter().find(|it| it.name.starts_with("db-1-")).context("no former entry")?;
     ensure!(former.health_reason.is_none(), "{former:?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_unreachable_machine_that_is_reinstalled_does_not_hold_up_a_rotation() -> Result<()> {
+    let lab = Lab::namespaces()?;
+    let cluster = Cluster::one_node(&lab).await?;
+    let ports = super::Ports { shop: 80, orders: 9_001, stock: 9_002, db: 9_003 };
+    cluster.apply(&super::declaration(ports, 15_010, 3_600)).await?;
+    let mut workloads = Vec::new();
+    for (name, last) in [("orders-1", 21), ("orders-2", 22)] {
+        let origin = Origin::start(&lab.host(name, last)?).await?;
+        let sidecar =
+            Sidecar::start(&cluster, origin.host(), "orders", Some(origin.http())).await?;
+        workloads.push((sidecar, origin));
+    }
+    let (sidecar, origin) = &mut workloads[0];
+    origin.host().unplug()?;
+    sidecar.wait_for_state(&cluster, WorkloadState::Offline).await?;
+    sidecar.process()?.kill()?;
+    std::fs::remove_dir_all(origin.host().dir()?.join("sidecar"))?;
+    origin.host().plug_in()?;
+    sidecar.resume()?;
+    sidecar.wait_for_state(&cluster, WorkloadState::Healthy).await?;
+    cluster.client().rotate_mesh_ca(&MeshCaRequest::default()).await?;
+    let rotation = wait_for_step(&cluster, MeshCaStep::Switched).await?;
+    ensure!(rotation.stopped_workloads.is_empty(), "{rotation:?}");
     Ok(())
 }
 

@@ -237,6 +237,11 @@ fn members(
     let resets = pool.spec.on_member_down == OnMemberDown::Reset;
     let is_closed =
         |it: &Workload| it.is_cut_off() || resets && state(it) == WorkloadState::Unhealthy;
+    // The connections to an address that a running sidecar has taken over are its own, even while it is not a member.
+    let running =
+        workloads.iter().filter(|(it, _)| it.state().is_running() && !it.registration.is_restored);
+    let taken: BTreeSet<_> = running.map(|(_, address)| *address).collect();
+    workloads.retain(|(it, address)| !(it.is_cut_off() && taken.contains(address)));
     workloads.retain(|(it, _)| state(it) == WorkloadState::Healthy || is_closed(it));
     // An address belongs to the workload that became healthy there last.
     workloads.sort_by_key(|(it, _)| (is_closed(it), u64::MAX - it.since_ms));

@@ -165,6 +165,19 @@ fn only_healthy_workloads_of_the_pools_own_service_are_members() {
 }
 
 #[test]
+fn a_revoked_workload_does_not_close_the_connections_of_its_successor() {
+    let mut state = shop();
+    let token = add_token(&mut state, false);
+    // Both have the same address.
+    for (id, health) in [("a1", WorkloadState::Offline), ("a2", WorkloadState::Unhealthy)] {
+        enroll(&mut state, id, &token, 1).unwrap();
+        register(&mut state, id, 2, health, "orders");
+    }
+    revoke(&mut state, "a1");
+    assert_eq!(members(&state, "orders"), []);
+}
+
+#[test]
 fn the_workloads_of_a_renamed_pool_serve_until_one_has_joined_it() {
     let mut state = shop();
     let token = add_token(&mut state, false);

@@ -136,8 +136,8 @@ pub(super) async fn readmit(
     Ok(())
 }
 
-/// Marks the workload with this name as offline if it ran on the same machine and is no longer connected. Otherwise it would
-/// keep the name, and a later drain or revocation of that name would miss the sidecar that serves.
+/// Marks the workload with this name as stopped if it ran on the same machine and is no longer connected. Otherwise it would
+/// keep the name, so that a later drain or revocation would miss the sidecar that serves, or hold up a rotation as unreachable.
 async fn retire_predecessor(
     server: &Server,
     state: &State,
@@ -145,13 +145,17 @@ async fn retire_predecessor(
     peer: SocketAddr,
 ) -> Result<(), Refused> {
     let holder = state.mesh.find(service, name).filter(|(_, it)| {
-        it.state().is_running()
+        (it.state().is_running() || it.state() == WorkloadState::Offline && it.is_cut_off())
             && it.registration.address.is_some_and(|it| it.ip() == peer.ip().to_canonical())
     });
     let Some((id, holder)) = holder else { return Ok(()) };
     let reports = reaper::reports(&server.store, state, Some(&server.traffic)).await;
     if !reaper::connected(&reports).contains(id) {
-        let offline = Registration { state: WorkloadState::Offline, ..holder.registration.clone() };
+        let offline = Registration {
+            state: WorkloadState::Offline,
+            fault: None,
+            ..holder.registration.clone()
+        };
         let change = MeshChange::Register([(id.clone(), offline)].into());
         super::propose(&server.store, change).await.map_err(unavailable)?;
     }

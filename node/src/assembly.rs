@@ -92,6 +92,7 @@ pub(crate) fn control_runtime() -> Result<tokio::runtime::Runtime> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(CONTROL_THREAD_COUNT)
         .thread_name("control")
+        .on_thread_park(ballastd_process::memory::collect_on_this_thread)
         .enable_all()
         .build()?;
     Ok(runtime)

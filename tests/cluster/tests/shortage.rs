@@ -80,7 +80,7 @@ async fn memory_is_released_after_a_large_configuration_is_deleted() -> Result<(
     let nothing = json!({ "pools": [{ "name": "last", "spec": {} }] });
     let prune = PlanOptions { prune: true, ..PlanOptions::default() };
     cluster.client().apply(&nothing, &prune, &WriteOptions::new()).await?;
-    // The last change stays in memory, so that it can be undone.
+    // The history and the store's cache keep a part.
     wait_for("memory to be given back", LIMIT * 3, async || {
         resident_kib(pid).is_ok_and(|now| now < before + (full - before) / 2)
     })

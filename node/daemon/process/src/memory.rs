@@ -6,6 +6,7 @@
 
 mod startup_pages;
 
+use std::cell::Cell;
 use std::time::Duration;
 
 pub use mimalloc::MiMalloc as Allocator;
@@ -28,6 +29,18 @@ pub async fn release_unused() {
     loop {
         release_freed();
         ticks.tick().await;
+    }
+}
+
+/// Call it when a thread that builds large structures is about to wait. What other threads free stays with the thread that
+/// allocated it, out of reach of [`release_unused`], until that thread collects it.
+pub fn collect_on_this_thread() {
+    thread_local! {
+        static LAST: Cell<Instant> = Cell::new(Instant::now());
+    }
+    if LAST.get().elapsed() >= INTERVAL / 2 {
+        LAST.set(Instant::now());
+        mi_collect(false);
     }
 }
 

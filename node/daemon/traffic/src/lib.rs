@@ -150,6 +150,7 @@ impl Traffic {
                 socket_directories: config.unix_socket_directories.as_slice().into(),
                 mesh_credentials: Arc::clone(&mesh.ingress),
                 mesh_gates: std::collections::BTreeMap::new(),
+                on_idle: ballastd_process::memory::collect_on_this_thread,
             },
             handlers,
             inheritance,

@@ -69,6 +69,8 @@ pub struct DataPlaneConfig {
     pub mesh_credentials: Arc<ballast_mesh::Credentials>,
     /// In a sidecar, the gates of its inbound virtual servers, by uid.
     pub mesh_gates: BTreeMap<String, Arc<ballast_mesh::Gate>>,
+    /// Runs whenever the thread that compiles configurations is about to wait.
+    pub on_idle: fn(),
 }
 
 impl DataPlaneConfig {
@@ -88,6 +90,7 @@ impl DataPlaneConfig {
             socket_directories: Arc::default(),
             mesh_credentials: Arc::default(),
             mesh_gates: BTreeMap::new(),
+            on_idle: || {},
         }
     }
 }
@@ -209,7 +212,10 @@ impl DataPlane {
         let (pools_sender, pools) = watch::channel(PoolMap::default());
         let (providers_sender, providers) = watch::channel(ProviderMap::default());
         let (certificates_sender, certificates) = watch::channel(CertificateMap::default());
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .on_thread_park(config.on_idle)
+            .build()?;
         let plane = Plane {
             control,
             snapshots: snapshot_receiver,

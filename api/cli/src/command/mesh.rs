@@ -177,7 +177,7 @@ impl Mesh {
                 let drained =
                     client.drain_workload(&workload.service, &workload.workload, force).await;
                 drained
-                    .map_err(|error| Failure::from(error).with_hint("not_able", "add --force"))?;
+                    .map_err(|error| Failure::from(error).with_hint("not_able", "add --force").with_hint("no_quorum", "a workload needs a quorum; without one, run `ballastd sidecar-drain` on its machine"))?;
                 workload.warn_of_disconnected_callers(&client).await?;
                 if wait {
                     workload.wait_until_idle(&client, wait_timeout_s).await?;
@@ -248,7 +248,11 @@ impl Workload {
 
     async fn wait_until_idle(&self, client: &Client, timeout_s: u32) -> Result<(), Failure> {
         let (mut idle_s, mut shown) = (0, None);
-        for _ in 0..timeout_s.saturating_add(IDLE_S) {
+        for waited_s in 0..timeout_s.saturating_add(IDLE_S) {
+            // The extra time is only for confirming that it stays idle.
+            if waited_s >= timeout_s.max(1) && idle_s == 0 {
+                break;
+            }
             tokio::time::sleep(Duration::from_secs(1)).await;
             let workloads = client.mesh_status().await?.workloads;
             let found =

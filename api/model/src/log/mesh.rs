@@ -55,6 +55,9 @@ pub struct Workload {
     pub drained: bool,
     /// When its state last changed, in ms since the Unix epoch.
     pub since_ms: u64,
+    /// When it enrolled, in ms since the Unix epoch. None if that was before all nodes were upgraded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub enrolled_at_ms: Option<u64>,
 }
 
 /// The credential that a workload enrolled with.
@@ -245,8 +248,15 @@ impl MeshChange {
     pub fn add_revoked(id: String, service: String, name: String, at_ms: u64) -> Self {
         let (credential, registration) =
             (Credential::Token(String::new()), Registration::default());
-        let mut workload =
-            Workload { name, service, credential, registration, drained: false, since_ms: at_ms };
+        let mut workload = Workload {
+            name,
+            service,
+            credential,
+            registration,
+            drained: false,
+            since_ms: at_ms,
+            enrolled_at_ms: None,
+        };
         workload.revoke(at_ms);
         Self::Restore(MeshRegistry {
             workloads: [(id, Arc::new(workload))].into(),
@@ -287,7 +297,9 @@ impl MeshChange {
             Self::Restore(saved) => {
                 saved.restored.is_some()
                     || saved.workloads.values().any(|it| {
-                        is_new(&it.registration) || it.credential == Credential::Certificate
+                        is_new(&it.registration)
+                            || it.credential == Credential::Certificate
+                            || it.enrolled_at_ms.is_some()
                     })
             }
             _ => false,
@@ -344,16 +356,31 @@ impl MeshRegistry {
         found.map(|it| &**it.1)
     }
 
-    /// Whether a sidecar that enrolls with `name` from `source` was drained before. The last entry of that machine decides,
-    /// which may have a suffix. If there is none, the entry with that name does.
+    /// Whether a sidecar that enrolls with `name` from `source` was drained before. The entry that enrolled last from that
+    /// machine decides, which may have a suffix. If there is none, the entry with that name counts as the machine's.
     pub fn was_drained(&self, service: &str, name: &str, source: IpAddr) -> bool {
-        let own = self.workloads.iter().filter(|(id, it)| {
-            it.service == service
-                && it.registration.address.is_some_and(|it| it.ip() == source)
-                && (it.name == name || it.name == suffixed(name, id))
+        let entries = self.workloads.iter().filter(|(id, it)| {
+            it.service == service && (it.name == name || it.name == suffixed(name, id))
         });
-        let latest = own.max_by_key(|it| it.1.since_ms);
-        latest.or_else(|| self.find(service, name)).is_some_and(|it| it.1.drained)
+        let ip = |it: &Workload| it.registration.address.map(|it| it.ip());
+        let is_known = entries.clone().any(|(_, it)| ip(it) == Some(source));
+        // A workload that is cut off loses its address after a minute.
+        let own = entries
+            .map(|it| it.1)
+            .filter(|it| ip(it).is_none_or(|it| it == source) || !is_known && it.name == name);
+        own.max_by_key(|it| (it.enrolled_at_ms, it.name == name)).is_some_and(|it| it.drained)
+    }
+
+    /// The name that the workload `id` gets if it enrolls as `name`.
+    pub fn granted_name(&self, service: &str, name: &str, id: &str) -> String {
+        let is_taken = self.find(service, name).is_some_and(|(_, other)| {
+            // One that has not connected yet may be enrolling at the same time. A revocation that is repeated after a restore
+            // must reach the backup's workload, and not its replacement.
+            other.state().is_running()
+                || other.is_new()
+                || other.registration.is_restored && other.state() != WorkloadState::Revoked
+        });
+        if is_taken { suffixed(name, id) } else { name.to_owned() }
     }
 
     /// The IDs of the revoked workloads.
@@ -426,23 +453,13 @@ impl MeshRegistry {
             let what = message!("rejection.limit_workloads", "workloads");
             return Err(Rejection::too_many(what, MESH_WORKLOAD_MAX_COUNT));
         }
+        workload.name = self.granted_name(&workload.service, &workload.name, id);
+        // A machine that is reinstalled, or enrolled again after a revocation, keeps its name.
         let mut all = self.workloads.iter_mut();
-        match all.find(|(_, it)| it.service == workload.service && it.name == workload.name) {
-            // One that has not connected yet may be enrolling at the same time.
-            Some((_, other)) if other.state().is_running() || other.is_new() => {
-                workload.name = suffixed(&workload.name, id);
-            }
-            // A revocation that is repeated after a restore must reach the backup's workload, and not its replacement.
-            Some((_, other))
-                if other.registration.is_restored && other.state() != WorkloadState::Revoked =>
-            {
-                workload.name = suffixed(&workload.name, id);
-            }
-            // A machine that is reinstalled, or enrolled again after a revocation, keeps its name.
-            Some((other_id, other)) => {
-                Arc::make_mut(other).name = suffixed(&workload.name, other_id);
-            }
-            None => {}
+        if let Some((other_id, other)) =
+            all.find(|(_, it)| it.service == workload.service && it.name == workload.name)
+        {
+            Arc::make_mut(other).name = suffixed(&workload.name, other_id);
         }
         self.workloads.insert(id.to_owned(), Arc::new(workload));
         Ok(())
@@ -523,7 +540,7 @@ impl Workload {
     }
 }
 
-fn suffixed(name: &str, id: &str) -> String {
+pub(crate) fn suffixed(name: &str, id: &str) -> String {
     format!("{name}-{}", id.get(..6).unwrap_or(id))
 }
 

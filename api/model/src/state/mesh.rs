@@ -22,6 +22,7 @@ impl State {
         if let Some(service) = service.filter(|it| self.config.mesh_services.get(it).is_none()) {
             return Err(not_found(service.to_owned()));
         }
+        let enrolled_at_ms = self.keeps_workload_details().then_some(at_ms);
         let registry = Arc::make_mut(&mut self.mesh);
         match change {
             MeshChange::CreateToken { id, token } => {
@@ -54,6 +55,7 @@ impl State {
                         registration,
                         drained: *drained,
                         since_ms: at_ms,
+                        enrolled_at_ms,
                     },
                 )?;
             }

@@ -3,13 +3,14 @@
 //! Invariant: a caller takes a workload's membership from a restored cluster only after that cluster has confirmed it.
 
 use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
 use super::resolve::SidecarConfig;
 use crate::base::resource::Resource;
-use crate::log::mesh::{MeshRegistry, RestoreTime, Workload, WorkloadState};
+use crate::log::mesh::{MeshChange, MeshRegistry, RestoreTime, Workload, WorkloadState, suffixed};
 use crate::spec::pool::{AdminState, MemberSpec, PoolSpec};
 use crate::state::State;
 
@@ -30,6 +31,32 @@ impl Confirmed {
 }
 
 impl MeshRegistry {
+    /// The changes that add the workloads and tokens of a backup, without losing one of its revocations or drains. A workload
+    /// that is already here keeps its name and gets the drain of that name, and the backup's entry gets a suffix.
+    pub fn restoring(&self, mut saved: Self) -> Vec<MeshChange> {
+        let mut changes = self.missing_revocations(&saved);
+        changes.retain(|it| matches!(it, MeshChange::Revoke { .. }));
+        for (id, it) in self.workloads.iter().filter(|it| it.1.state() != WorkloadState::Revoked) {
+            let source = it.registration.address.map_or(Ipv4Addr::UNSPECIFIED.into(), |it| it.ip());
+            let drained = match saved.workloads.get(id) {
+                // A drain from another backup is outdated.
+                Some(own) => own.drained || it.drained && !it.registration.is_restored,
+                None => it.drained || saved.was_drained(&it.service, &it.name, source),
+            };
+            if drained != it.drained {
+                let (service, workload) = (it.service.clone(), it.name.clone());
+                changes.push(MeshChange::SetDrained { service, workload, drained });
+            }
+        }
+        for (id, workload) in &mut saved.workloads {
+            if self.find(&workload.service, &workload.name).is_some_and(|it| it.0 != id) {
+                Arc::make_mut(workload).name = suffixed(&workload.name, id);
+            }
+        }
+        changes.push(MeshChange::Restore(saved));
+        changes
+    }
+
     /// Marks the registry of a backup as restored at `at_s`.
     pub fn mark_restored(&mut self, at_s: u64, certificate_lifetime_s: u64) {
         let until_s = at_s + certificate_lifetime_s;

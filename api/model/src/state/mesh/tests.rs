@@ -360,6 +360,64 @@ fn a_sidecar_that_enrolls_again_gets_the_drain_of_its_own_machine() {
 }
 
 #[test]
+fn the_last_enrollment_decides_the_drain_in_whatever_order_the_entries_were_revoked() {
+    for (is_last_drained, revoked_last) in
+        [(true, "a1"), (true, "a2"), (false, "a1"), (false, "a2")]
+    {
+        let mut state = shop();
+        let token = add_token(&mut state, false);
+        for (id, drained, at_ms) in [("a2", !is_last_drained, 1), ("a1", is_last_drained, 2)] {
+            let (service, name, credential) = ("orders".to_owned(), "db".to_owned(), token.clone());
+            let change =
+                MeshChange::Enroll { id: id.to_owned(), service, name, credential, drained };
+            state.change_mesh(&change, at_ms).unwrap();
+            register(&mut state, id, 1, WorkloadState::Offline, "orders");
+            // After a restore, the later entry is the one with the suffix.
+            Arc::make_mut(&mut state.mesh).mark_restored(0, 0);
+        }
+        let workload = state.mesh.workloads[revoked_last].name.clone();
+        state
+            .change_mesh(&MeshChange::Revoke { service: "orders".to_owned(), workload }, 9)
+            .unwrap();
+        for unaddressed in [Vec::new(), vec![revoked_last.to_owned()]] {
+            state
+                .change_mesh(&MeshChange::CleanUp { unaddressed, expired: Vec::new() }, 9)
+                .unwrap();
+            assert_eq!(
+                state.mesh.was_drained("orders", "db", [10, 0, 0, b'a'].into()),
+                is_last_drained
+            );
+        }
+    }
+}
+
+#[test]
+fn a_restore_keeps_the_drain_and_revocation_of_a_name_that_is_taken() {
+    // The name belongs to a replacement, or to the same workload from an older backup.
+    for (present_id, admin_state) in
+        [("a2", AdminState::Disabled), ("a1", AdminState::ForcedOffline)]
+    {
+        let [mut saved, mut state] = [("a1", true), (present_id, false)].map(|(id, drained)| {
+            let mut state = shop();
+            let (service, name, credential) =
+                ("orders".to_owned(), "db".to_owned(), add_token(&mut state, false));
+            let change =
+                MeshChange::Enroll { id: id.to_owned(), service, name, credential, drained };
+            state.change_mesh(&change, 1).unwrap();
+            register(&mut state, id, 1, WorkloadState::Healthy, "orders");
+            state
+        });
+        revoke(&mut saved, "db");
+        for change in state.mesh.restoring((*saved.mesh).clone()) {
+            state.change_mesh(&change, 3).unwrap();
+        }
+        assert_eq!(Vec::from_iter(state.mesh.revoked()), ["a1"]);
+        assert!(state.mesh.workloads[present_id].drained);
+        assert_eq!(members(&state, "orders"), [("db".to_owned(), admin_state)]);
+    }
+}
+
+#[test]
 fn a_workload_stays_in_a_renamed_pool_while_others_have_already_moved() {
     for (follows_first_pool, member_count) in [(true, 2), (false, 1)] {
         let mut state = shop();

@@ -88,5 +88,5 @@ pub(super) fn changes(
         workload_count = saved.workloads.len(),
         token_count = saved.tokens.len()
     );
-    (vec![MeshChange::Restore(saved)], Some(note))
+    (present.restoring(saved), Some(note))
 }

@@ -118,7 +118,7 @@ async fn start_successor(
     let older: Vec<_> = sidecar.old_processes.iter().filter_map(OldProcess::channel).collect();
     ensure!(
         older.len() < OLD_PROCESS_MAX_COUNT,
-        "{OLD_PROCESS_MAX_COUNT} old processes still have connections; send SIGTERM to some of them and upgrade again, or restart the sidecar"
+        "{OLD_PROCESS_MAX_COUNT} old processes had connections, which is the limit; upgrade again after some have ended or got SIGTERM, or restart the sidecar"
     );
     let line = &sidecar.command_line;
     let mut successor = Successor::start(line)

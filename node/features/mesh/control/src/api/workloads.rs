@@ -83,17 +83,18 @@ pub(super) fn statuses(
                     "sidecars of {callers} have ejected it after failed calls{port}{standby}"
                 ))
             });
-            let expires_s =
-                sidecar.map_or(registration.certificate_expires_s, |(.., expires_s)| *expires_s);
+            // A sidecar may have renewed its certificate since the backup.
+            let stored_s =
+                if registration.is_restored { 0 } else { registration.certificate_expires_s };
+            let expires_s = sidecar.map_or(stored_s, |(.., expires_s)| *expires_s);
+            let is_unverified = registration.is_unverified && workload.state().is_running();
             let has_left = own.is_some_and(|it| it.state == Some(WorkloadState::Offline));
             let trouble = fault
                 .map(describe)
                 .or_else(|| has_left.then(|| LEFT.to_owned()))
                 .or_else(|| own?.health_reason.clone())
                 .or(ejected)
-                .or_else(|| {
-                    (registration.is_unverified && !workload.drained).then(|| UNVERIFIED.to_owned())
-                })
+                .or_else(|| (is_unverified && !workload.drained).then(|| UNVERIFIED.to_owned()))
                 .or_else(|| is_waiting.then(|| WAITING.to_owned()));
             let role_reason = own.and_then(|it| it.role_reason.clone());
             // A primary is not to blame for a read pool that has no replica.
@@ -112,7 +113,7 @@ pub(super) fn statuses(
                     other => other,
                 },
                 since_ms: workload.since_ms,
-                drained: workload.is_out_of_service(),
+                drained: workload.drained || is_unverified,
                 standby: registration.standby,
                 has_other_role,
                 ports: (registration.ports.iter().filter(|it| is_passing(&it.1.pool)))

@@ -121,10 +121,13 @@ pub(super) async fn readmit(
         && identity.not_after_s > since_epoch().as_secs();
     let Some(service) = service.filter(|_| is_entitled).map(|it| &it.name) else { return Ok(()) };
     retire_predecessor(server, state, (service, &name), peer).await?;
+    let drained = state.mesh.was_drained(service, &name, peer.ip().to_canonical());
+    // The history shows the name in the command.
+    let name = server.store.snapshot().state.mesh.granted_name(service, &name, &id);
     let change = MeshChange::Enroll {
         id,
         service: service.clone(),
-        drained: state.mesh.was_drained(service, &name, peer.ip().to_canonical()),
+        drained,
         name: name.clone(),
         credential: Credential::Certificate,
     };

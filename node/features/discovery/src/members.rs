@@ -176,7 +176,9 @@ impl Members {
     /// The ready instances that fit into the pool. Notes why the others do not.
     fn usable(&mut self, service: &PoolService, listing: &Listing) -> Vec<DiscoveredMember> {
         let selected = listing.instances.iter().filter(|it| {
-            it.service == service.service && service.tags.iter().all(|tag| it.tags.contains(tag))
+            // Consul ignores the case of tags.
+            let has = |tag: &String| it.tags.iter().any(|it| it.eq_ignore_ascii_case(tag));
+            it.service == service.service && service.tags.iter().all(has)
         });
         let (mut ready, others): (Vec<_>, Vec<_>) =
             selected.partition(|it| it.condition == Condition::Ready);

@@ -153,6 +153,9 @@ impl Line {
             _ if !is_node(&self.actor) || self.note.is_empty() => None,
             "create_join_token" => Some(tr!("Rejoining after the cluster continued alone")),
             "create_replacement_token" => Some(tr!("Rejoining after store corruption")),
+            "undo" if self.note.ends_with("did not pass its check") => {
+                Some(tr!("Did not pass its check"))
+            }
             "undo" => Some(tr!("Not confirmed in time")),
             "edit" if is_of_regions && self.note.starts_with("refreshed") => {
                 Some(tr!("Networks refreshed from their sources"))

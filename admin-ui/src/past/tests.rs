@@ -243,14 +243,15 @@ fn a_search_covers_resources_that_only_the_details_list() {
 
 #[test]
 fn an_automatic_rollback_is_explained_by_the_console() {
-    let note = |actor: &str| {
+    let note = |actor: &str, stored: &str| {
         let mut entry = HistoryEntry { action: "undo".to_owned(), ..HistoryEntry::default() };
         actor.clone_into(&mut entry.origin.actor);
-        entry.note = Some("as stored".to_owned());
+        entry.note = Some(stored.to_owned());
         Line::of_change(&entry).note
     };
-    assert_eq!(note("node/lb1"), "Not confirmed in time");
-    assert_eq!(note("user/ada"), "as stored");
+    assert_eq!(note("node/lb1", "as stored"), "Not confirmed in time");
+    assert_eq!(note("node/lb1", "change 7 did not pass its check"), "Did not pass its check");
+    assert_eq!(note("user/ada", "as stored"), "as stored");
 }
 
 #[test]

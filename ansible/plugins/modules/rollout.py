@@ -151,6 +151,16 @@ def evidence(comparison: dict[str, Any]) -> str:
     return text
 
 
+def warn_if_unchecked(module: AnsibleModule, api: Client, rollout: dict[str, Any]) -> None:
+    """Warns if the pool has been edited since `rollout` moved the site to it, so that its result describes another version."""
+    pool = module.params["pool"]
+    if rollout["settings"]["pool"] == pool and api.get("pools", pool)["updated_at_ms"] > rollout["changed_at_ms"]:
+        module.warn(
+            f"nothing was checked: pool {pool} already gets all traffic, and has been edited since its rollout; "
+            "release each version through the pool that is not in use"
+        )
+
+
 def act(module: AnsibleModule, api: Client) -> dict[str, Any]:
     """Brings the rollout into the requested state."""
     parameters, site = module.params, module.params["site"]
@@ -165,6 +175,8 @@ def act(module: AnsibleModule, api: Client) -> dict[str, Any]:
             module.warn(warning)
     rollout = spec.get("rollout")
     is_requested = rollout and rollout["settings"]["pool"] == parameters["pool"] and rollout["state"] in ACTIVE
+    if parameters["state"] in ("running", "promoted") and rollout and not is_requested:
+        warn_if_unchecked(module, api, rollout)
     if parameters["state"] == "promoted" and is_requested and not module.check_mode:
         rollout = wait_for_promotion(api, site, parameters["wait_s"], changed=bool(path))
     return {"changed": bool(path), **({"rollout": rollout} if rollout else {})}

@@ -270,6 +270,10 @@ async fn a_second_rollout_does_not_take_back_the_clients_of_an_aborted_one() -> 
     shop.control(RolloutAction::Abort).await?;
     let (version, second) = shop.get(&first).await?;
     ensure!(version == "v1" && !second.is_empty());
+    let (mut merged, mut options) = (shop.file.clone(), ballast_client::ApplyOptions::default());
+    (merged["sites"][0]["spec"]["pool"], options.write.dry_run) = ("v2".into(), true);
+    let plan = shop.cluster.client().apply_with(&merged, &options).await?.value.plan;
+    ensure!(plan.diagnostics.iter().any(|it| it.code == "rollout_bypassed"), "{plan:?}");
     new_canary_client().await?;
     shop.expect(&format!("{first}; {second}"), "v1").await?;
     // A client that was idle between the two attempts is divided like a new one.

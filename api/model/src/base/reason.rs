@@ -179,6 +179,8 @@ pub enum CheckFailure {
     Untried,
     /// The change removes a site or a domain from labels later.
     PendingRemoval,
+    /// A later change has already overwritten it, so the traffic says nothing about it.
+    Overwritten,
     /// The change affects calls between sidecars, which the check does not measure.
     Mesh,
 }

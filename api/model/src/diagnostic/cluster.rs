@@ -176,7 +176,7 @@ diagnoses! {
             }),
             left = if_any(left, |names| phrase!("; kept because other resources use them: {names}", names));
         /// A change with `auto_confirm` did not pass its check. `cause` is `errors`, `latency`, `traffic`, `inconclusive`,
-        /// `hanging`, `silent_node`, `discovery`, `unavailable`, `untried`, `pending_removal` or `mesh`.
+        /// `hanging`, `silent_node`, `discovery`, `unavailable`, `untried`, `pending_removal`, `overwritten` or `mesh`.
         ChangeFailedCheck(Warning, "change_failed_check") {
             change: u64,
             actor: String,
@@ -209,6 +209,7 @@ diagnoses! {
                 CheckFailure::Unavailable => phrase!("members of {resource} were unavailable or failing", resource),
                 CheckFailure::Untried => phrase!("clients stayed on draining members of {resource}, so the new members got too few requests", resource),
                 CheckFailure::PendingRemoval => phrase!("it would have removed a site or a domain from labels later"),
+                CheckFailure::Overwritten => phrase!("a later change had already overwritten it"),
                 CheckFailure::Mesh => phrase!("calls in the service mesh are not measured"),
             };
         /// A certificate's private key was exposed to everyone with read access to the configuration.

@@ -4,14 +4,29 @@ use super::Warning;
 use crate::base::kind::Kind;
 use crate::config::{AnyDraft, Config};
 use crate::message;
+use crate::spec::site::rollout::RolloutState;
 
-/// The warning for `draft`, as it was submitted, if a promoted rollout overrides its pool, or if it ends an active rollout.
+/// The warning for `draft`, as it was submitted, if a promoted rollout overrides its pool, if it ends a rollout, or if it
+/// names a canary that was rejected.
 pub fn rollout_warning(config: &Config, draft: &AnyDraft) -> Option<Warning> {
     let AnyDraft::Site(draft) = draft else { return None };
     let stored = &config.sites.get(&draft.name)?.spec;
     let rollout = stored.rollout.as_ref()?;
     let pool = draft.spec.pool_of(rollout.settings.route.as_deref());
-    if rollout.state.is_active()
+    if matches!(rollout.state, RolloutState::RolledBack | RolloutState::Aborted)
+        && draft.spec.rollout.is_none()
+        && pool == Some(&rollout.settings.pool)
+    {
+        let message = message!(
+            "warning.rollout_bypassed",
+            "pool {new} gets all traffic at once, although its rollout was aborted or rolled back; name {old} to keep it out",
+            old = rollout.stable_pool,
+            new = rollout.settings.pool
+        );
+        return Some(Warning::about("rollout_bypassed", Kind::Site, &draft.name, message));
+    }
+    // A route that is renamed loses its promotion.
+    if (rollout.state.is_active() || rollout.state == RolloutState::Promoted && pool.is_none())
         && draft.spec.rollout.is_none()
         && pool != Some(&rollout.stable_pool)
     {

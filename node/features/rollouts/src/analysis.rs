@@ -94,6 +94,28 @@ pub(crate) fn decide_step(
     }
 }
 
+/// How the canary fails while the stable pool gets too little of its share for a comparison, as when `stable_by` sends one
+/// large client to the canary. The stable pool's `earlier` requests stand in. If those are too few as well, it counts as free
+/// of errors, and response times are not compared.
+pub(crate) fn failure_alone(
+    settings: &RolloutSettings,
+    percent: u8,
+    sample: &Sample,
+    earlier: &Counts,
+) -> Option<Verdict> {
+    let (stable_count, canary_count) = (sample.stable.request_count, sample.canary.request_count);
+    let expected_count = canary_count as f64 * (100.0 / f64::from(percent.max(1)) - 1.0);
+    let is_starved = stable_count < SERVED_MIN_COUNT
+        && canary_count >= SERVED_MIN_COUNT
+        && (stable_count as f64) < expected_count / 10.0;
+    let mut stable = sample.stable.combine(earlier, u64::saturating_add);
+    let is_timed = stable.served_count() >= SERVED_MIN_COUNT;
+    stable.request_count = stable.request_count.max(SERVED_MIN_COUNT);
+    let verdict = decide(settings, &Sample { stable, ..*sample });
+    let fails = verdict == Verdict::TooManyErrors || verdict == Verdict::TooSlow && is_timed;
+    (is_starved && fails).then_some(verdict)
+}
+
 pub(crate) fn decide(settings: &RolloutSettings, sample: &Sample) -> Verdict {
     let (error_limit, step_s) =
         (settings.max_error_increase_percent / 100.0, u64::from(settings.step_s));

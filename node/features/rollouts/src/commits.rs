@@ -69,13 +69,16 @@ async fn check(app: &App, change: &ProvisionalChange) {
     });
     let undone: Vec<_> = undone.collect();
     let rollouts = failed_rollouts(config, &history, at_s.saturating_sub(periods::SEARCH_S));
-    let mut measured = Vec::new();
+    let (earlier, mut measured) = (config.edited(change.rollback_edits(), 0, 0), Vec::new());
     for resource in affected.iter().filter(|it| matches!(it.kind, Kind::Site | Kind::VirtualServer))
     {
         let own = undone.iter().filter(|it| it.1.contains(resource)).map(|it| it.0.clone());
         let own = own.chain(rollouts.iter().filter(|it| it.0 == *resource).map(|it| it.1.clone()));
         let before = periods::baseline(at_s, &own.collect::<Vec<_>>());
-        let (periods, has_all_nodes) = periods::read(app, config, resource, (before, at_s)).await;
+        let pools = [earlier.as_ref().unwrap_or(config), config]
+            .map(|it| obstacles::pools_of(it, resource));
+        let (periods, has_all_nodes) =
+            periods::read(app, config, (resource, pools), (before, at_s)).await;
         has_all_reports &= has_all_nodes;
         let mut edits = change.rollback_edits().iter().filter(|it| it.resource() == *resource);
         let is_narrowed = edits.any(|it| is_narrowed(config, it));
@@ -83,7 +86,9 @@ async fn check(app: &App, change: &ProvisionalChange) {
         measured.push((resource.clone(), Periods { is_narrowed, ..periods }));
     }
     let nodes = reports(app, config).await;
-    let obstacle = obstacles::find(app, (config, &nodes), change, (&affected, &sum))
+    let is_overwritten = snapshot.state.is_overwritten(change);
+    let obstacle = (is_overwritten.then_some((CheckFailure::Overwritten, None)))
+        .or_else(|| obstacles::find(app, (config, &nodes), change, (&affected, &sum)))
         .or((!has_all_reports).then_some((CheckFailure::SilentNode, None)));
     let dead_pool = obstacles::dead_rollback_target(config, change, &nodes);
     let is_last = app.store.confirmable_for(change.index).is_some_and(|it| it <= LAST_CHECK);
@@ -117,10 +122,11 @@ async fn check(app: &App, change: &ProvisionalChange) {
             )
         }
         // The status asks for a decision meanwhile.
-        (Err(_), Some(_)) if !is_last => return,
+        (Err(_), Some(_)) if !is_last && !is_overwritten => return,
         (Err(failed), _)
             if is_last
                 || is_cut_off
+                || is_overwritten
                 || matches!(failed.cause, CheckFailure::Errors | CheckFailure::Latency) =>
         {
             (

@@ -13,7 +13,7 @@ use ballast_model::{
 use futures_util::future::join_all;
 use tokio::time::{MissedTickBehavior, interval};
 
-use crate::analysis::{HANGING_MAX_S, Verdict, decide_step};
+use crate::analysis::{HANGING_MAX_S, Sample, Verdict, decide_step, failure_alone};
 use crate::windows::{Report, gather};
 use crate::{Rollouts, Site, rollouts};
 
@@ -81,8 +81,13 @@ fn next(rollout: &Rollout, report: &Report) -> Option<(Rollout, &'static str)> {
         let is_ready = report.is_ready && report.sample.duration_s >= wait_s;
         return is_ready.then(|| (next.advanced(), "the canary has an available member"));
     }
+    let failure = |it: Sample| {
+        Some((failure_alone(&rollout.settings, rollout.percent(), &it, &report.earlier)?, it))
+    };
     let (verdict, evidence) =
-        decide_step(&rollout.settings, [&report.sample, &report.recent, &report.incidents]);
+        failure(report.sample).or_else(|| failure(report.recent)).unwrap_or_else(|| {
+            decide_step(&rollout.settings, [&report.sample, &report.recent, &report.incidents])
+        });
     let comparison = next.comparison.insert(evidence.comparison());
     comparison.is_canary_down = report.is_down;
     comparison.is_canary_slow = verdict == Verdict::TooSlow;
@@ -114,7 +119,7 @@ mod tests {
     use ballast_model::spec::site::rollout::RolloutSettings;
 
     use super::*;
-    use crate::analysis::{Counts, Sample};
+    use crate::analysis::Counts;
 
     #[test]
     fn a_rollout_begins_after_the_requests_of_an_earlier_one_have_ended() {
@@ -125,6 +130,7 @@ mod tests {
                 sample,
                 recent: sample,
                 incidents: Sample::default(),
+                earlier: Counts::default(),
                 is_ready: true,
                 is_down: false,
                 is_stable_down: false,
@@ -148,6 +154,7 @@ mod tests {
                 sample,
                 recent: sample,
                 incidents: Sample::default(),
+                earlier: Counts::default(),
                 is_ready: true,
                 is_down: false,
                 is_stable_down: false,

@@ -92,15 +92,18 @@ impl Feature for Rollouts {
     ) -> BoxFuture<'a, Problems> {
         let has_quorum = app.store.status().has_quorum;
         let problem = |(site, rollout): (&Site, _)| {
-            problems::stable_down(&site.name, rollout, nodes)
-                .or_else(|| problems::overlap(&site.name, rollout, &state.config, nodes))
-                .or_else(|| problems::of(&site.name, rollout, now_ms(), has_quorum))
+            let cause = problems::stable_down(&site.name, rollout, nodes)
+                .or_else(|| problems::overlap(&site.name, rollout, &state.config, nodes));
+            // A rollback is always reported. A lack of progress is not, if its cause is.
+            let outcome = problems::of(&site.name, rollout, now_ms(), has_quorum)
+                .filter(|_| cause.is_none() || !rollout.state.is_active());
+            outcome.into_iter().chain(cause)
         };
         let without_way_back = state.cluster.provisional.iter().filter_map(|it| {
             let pool = obstacles::dead_rollback_target(&state.config, it, nodes)?;
             Some(RolloutProblem::NoWayBack { change: it.index, pool }.into())
         });
-        let faults = rollouts(&state.config).filter_map(problem).chain(without_way_back).collect();
+        let faults = rollouts(&state.config).flat_map(problem).chain(without_way_back).collect();
         Box::pin(async { Problems { faults, ..Problems::default() } })
     }
 

@@ -221,22 +221,24 @@ fn needed<'a>(
     config: &Config,
     affected: &'a BTreeSet<ResourceRef>,
 ) -> BTreeSet<(&'a ResourceRef, String)> {
-    let mut needed = BTreeSet::new();
-    for user in affected {
-        let site = config
-            .sites
-            .get(&user.name)
-            .filter(|it| user.kind == Kind::Site && it.spec.is_serving());
-        let server = config
-            .virtual_servers
-            .get(&user.name)
-            .filter(|it| user.kind == Kind::VirtualServer && it.spec.enabled);
-        let of_site = site.into_iter().flat_map(|it| needs::of_site(config, &it.spec).into_keys());
-        let of_server = server.into_iter().flat_map(|it| needs::of_server(config, it).into_keys());
-        let all = of_site.chain(of_server.map(|(kind, name)| (kind, name.to_owned())));
-        needed.extend(all.filter(|it| it.0 == Kind::Pool).map(|it| (user, it.1)));
-    }
-    needed
+    affected
+        .iter()
+        .flat_map(|user| pools_of(config, user).into_iter().map(move |it| (user, it)))
+        .collect()
+}
+
+/// The pools that `user` sends requests to, if it is a site or a virtual server.
+pub(crate) fn pools_of(config: &Config, user: &ResourceRef) -> Vec<String> {
+    let site =
+        config.sites.get(&user.name).filter(|it| user.kind == Kind::Site && it.spec.is_serving());
+    let server = config
+        .virtual_servers
+        .get(&user.name)
+        .filter(|it| user.kind == Kind::VirtualServer && it.spec.enabled);
+    let of_site = site.into_iter().flat_map(|it| needs::of_site(config, &it.spec).into_keys());
+    let of_server = server.into_iter().flat_map(|it| needs::of_server(config, it).into_keys());
+    let all = of_site.chain(of_server.map(|(kind, name)| (kind, name.to_owned())));
+    all.filter(|it| it.0 == Kind::Pool).map(|it| it.1).collect()
 }
 
 /// Whether a site from labels will lose a domain. It keeps working until `delete_after_s` has passed.

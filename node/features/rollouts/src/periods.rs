@@ -158,11 +158,20 @@ pub(crate) fn baseline(at_s: u64, undone: &[Range<u64>]) -> Range<u64> {
     periods.max_by_key(|it| ((it.end - it.start).min(RECENT_MIN_S), it.end)).unwrap_or_default()
 }
 
-/// The periods `before` a change at `at_s` and after it, and whether every traffic node has reported.
+/// What the nodes have recorded of a site or virtual server in some time.
+struct Recorded {
+    own: Columns,
+    /// The sum of its pools. It is read only if the cache has served stale responses.
+    pools: Columns,
+    has_all_nodes: bool,
+}
+
+/// The periods `before` a change at `at_s` and after it, and whether every traffic node has reported. `pools` has those that
+/// the resource used in each period.
 pub(crate) async fn read(
     app: &App,
     config: &Config,
-    resource: &ResourceRef,
+    (resource, pools): (&ResourceRef, [Vec<String>; 2]),
     (before, at_s): (Range<u64>, u64),
 ) -> (Periods, bool) {
     let (now_s, step_s) = (now_ms() / 1_000, u64::from(SAMPLE_INTERVAL_S));
@@ -174,23 +183,38 @@ pub(crate) async fn read(
     let edge_s = at_s - at_s % step_s;
     let is_adjacent = before.end == edge_s;
     let after = (edge_s + step_s).max(now_s.saturating_sub(AFTER_MAX_S))..now_s;
-    let [before, after] = [before, after].map(|range| columns(app, config, &key, range));
-    let ((before, has_all), (after, still_has_all)) = tokio::join!(before, after);
+    let [earlier_pools, pools] = pools;
+    let (before, after) = tokio::join!(
+        recorded(app, config, (&key, earlier_pools), before),
+        recorded(app, config, (&key, pools), after)
+    );
+    let has_all_nodes = before.has_all_nodes && after.has_all_nodes;
     let (before, after) =
         (without_incidents(&before, is_http, is_adjacent), add_up(&after, is_http, |_| true));
-    (
-        Periods { before, after, duration_s: now_s.saturating_sub(at_s), is_narrowed: false },
-        has_all && still_has_all,
-    )
+    let duration_s = now_s.saturating_sub(at_s);
+    (Periods { before, after, duration_s, is_narrowed: false }, has_all_nodes)
 }
 
-async fn columns(app: &App, config: &Config, key: &str, range: Range<u64>) -> (Columns, bool) {
+async fn recorded(
+    app: &App,
+    config: &Config,
+    (key, pools): (&str, Vec<String>),
+    range: Range<u64>,
+) -> Recorded {
     let grid = Grid::covering(range.start, range.end, SAMPLE_INTERVAL_S);
-    let ask = Ask {
-        of: Subject::VirtualServer { virtual_server: key.to_owned() },
-        health_of: Vec::new(),
-        grid,
-    };
+    let subject = Subject::VirtualServer { virtual_server: key.to_owned() };
+    let (own, has_all_nodes) = columns(app, config, subject, grid).await;
+    let mut recorded = Recorded { own, pools: Columns::new(grid), has_all_nodes };
+    if recorded.own.get(&format!("{}stale", names::CACHE)).is_some() {
+        for pool in pools {
+            recorded.pools.add(&columns(app, config, Subject::Pool { pool }, grid).await.0);
+        }
+    }
+    recorded
+}
+
+async fn columns(app: &App, config: &Config, of: Subject, grid: Grid) -> (Columns, bool) {
+    let ask = Ask { of, health_of: Vec::new(), grid };
     let nodes = config.nodes.iter().filter(|it| it.spec.role == NodeRole::Traffic);
     let reports = join_all(nodes.map(|it| measured_by(app, it.spec.node_id, &ask))).await;
     let mut columns = Columns::new(grid);
@@ -200,18 +224,18 @@ async fn columns(app: &App, config: &Config, key: &str, range: Range<u64>) -> (C
 
 /// Adds up a period without the incidents that have ended in it, whose errors would excuse those of the change.
 /// `is_adjacent` says whether the change followed the period at once.
-fn without_incidents(columns: &Columns, is_http: bool, is_adjacent: bool) -> Period {
-    let whole = add_up(columns, is_http, |_| true);
+fn without_incidents(recorded: &Recorded, is_http: bool, is_adjacent: bool) -> Period {
+    let whole = add_up(recorded, is_http, |_| true);
     if whole.counts.error_count == 0 {
         return whole;
     }
-    let steps = 0..columns.get(names::KNOWN_S).map_or(0, <[u64]>::len);
-    let steps = steps.map(|step| add_up(columns, is_http, |it| it == step).counts);
+    let steps = 0..recorded.own.get(names::KNOWN_S).map_or(0, <[u64]>::len);
+    let steps = steps.map(|step| add_up(recorded, is_http, |it| it == step).counts);
     let incidents = incidents(
         &steps.map(|it| (it.request_count, it.error_count)).collect::<Vec<_>>(),
         is_adjacent,
     );
-    add_up(columns, is_http, |it| !incidents.contains(&it))
+    add_up(recorded, is_http, |it| !incidents.contains(&it))
 }
 
 /// The steps with clearly more errors than the best one, given the requests and errors of each. Empty if the incident
@@ -230,11 +254,12 @@ fn incidents(steps: &[(u64, u64)], is_adjacent: bool) -> Vec<usize> {
     (0..steps.len()).filter(|it| is_incident(&steps[*it])).collect()
 }
 
-fn add_up(columns: &Columns, is_http: bool, has_step: impl Fn(usize) -> bool) -> Period {
-    let sum = |name: &str| {
+fn add_up(recorded: &Recorded, is_http: bool, has_step: impl Fn(usize) -> bool) -> Period {
+    let sum_in = |columns: &Columns, name: &str| {
         let steps = columns.get(name).unwrap_or_default().iter().enumerate();
         steps.filter(|it| has_step(it.0)).map(|it| it.1).sum::<u64>()
     };
+    let sum = |name: &str| sum_in(&recorded.own, name);
     let of = |prefix: &str, suffix: &str| sum(&format!("{prefix}{suffix}"));
     let sampled_s = sum(names::KNOWN_S);
     if !is_http {
@@ -261,6 +286,11 @@ fn add_up(columns: &Columns, is_http: bool, has_step: impl Fn(usize) -> bool) ->
     // Some failures have no 5xx status: gRPC errors, responses that were cut short, and requests that clients gave up on.
     let error_count = responses(&["5xx", "none"]).max(sum(names::FAILED));
     let success_count = responses(&["1xx", "2xx", "3xx"]);
+    // A stale response hides a member's error only until the cached copy runs out.
+    let of_pools = |class: &str| sum_in(&recorded.pools, &format!("{}{class}", names::RESPONSES));
+    let unseen_count = (of_pools("5xx") + of_pools("none")).saturating_sub(error_count);
+    let hidden_count = unseen_count.min(of(names::CACHE, "stale")).min(success_count);
+    let (error_count, success_count) = (error_count + hidden_count, success_count - hidden_count);
     let longest_us = (0..BUCKET_COUNT).filter_map(upper_bound_us).max().unwrap_or_default();
     let counts = Counts {
         request_count: success_count + error_count + responses(&["4xx"]),

@@ -5,7 +5,7 @@ use ballast_model::spec::site::rollout::{Rollout, RolloutState};
 use ballast_model::status::{MemberStatus, NodeReport};
 use ballast_model::{Config, Diagnostic};
 
-use crate::windows::shared_member;
+use crate::windows::{is_abandoned, shared_member};
 
 const MINUTE_MS: u64 = 60_000;
 const ROLLED_BACK_MS: u64 = 24 * 60 * MINUTE_MS;
@@ -71,7 +71,15 @@ pub(crate) fn overlap(
 ) -> Option<Diagnostic> {
     let (pool, stable_pool) = (rollout.settings.pool.clone(), rollout.stable_pool.clone());
     let matters = !matches!(rollout.state, RolloutState::Promoted | RolloutState::Finished);
-    config.pools.get(&pool).filter(|it| matters && it.spec.has_discovery())?;
+    let canary = config.pools.get(&pool).filter(|it| matters && it.spec.has_discovery())?;
+    // A canary that was retagged back to the stable version is only a kept member of its pool.
+    if nodes
+        .iter()
+        .flat_map(|it| &it.status)
+        .any(|it| is_abandoned(&pool, &canary.spec, &it.discovery))
+    {
+        return None;
+    }
     let member = shared_member(&members(nodes), [&stable_pool, &pool])?.clone();
     Some(RolloutProblem::SharedMember { site: site.to_owned(), pool, stable_pool, member }.into())
 }

@@ -78,6 +78,9 @@ pub(crate) struct Report {
     /// The parts of `sample` in which the stable pool was clearly worse than the canary.
     #[serde(default)]
     pub(crate) incidents: Sample,
+    /// What the stable pool had served before the step.
+    #[serde(default)]
+    pub(crate) earlier: Counts,
     /// Whether the canary has an available member.
     pub(crate) is_ready: bool,
     /// Whether only the stable pool has one. It then gets the canary's requests, so they cause no errors.
@@ -156,6 +159,7 @@ impl Windows {
             sample: now.since(opened),
             recent: now.since(&recent[0]),
             incidents,
+            earlier: opened.counts[0],
             is_ready: is_ready && !overlaps,
             is_down: !is_ready && serves(stable) && !self.is_failing(stable),
             is_stable_down: serves(canary) && !serves(stable),
@@ -249,6 +253,7 @@ pub(crate) async fn gather(app: &App, site: &Site, rollout: &Rollout) -> Option<
         all.sample.add(&other.sample);
         all.recent.add(&other.recent);
         all.incidents.add(&other.incidents);
+        all.earlier = all.earlier.combine(&other.earlier, u64::saturating_add);
         all.is_ready &= other.is_ready;
         all.waiting_counts =
             [0, 1].map(|i| all.waiting_counts[i].saturating_add(other.waiting_counts[i]));

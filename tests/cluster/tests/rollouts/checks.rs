@@ -90,6 +90,43 @@ async fn a_check_counts_the_requests_that_clients_give_up_on() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_check_counts_the_errors_that_the_cache_hides() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let mut shop =
+        Shop::start(Cluster::one_node(&lab).await?, |it| it.failure_percent = 100.0).await?;
+    let cache =
+        json!({ "default_ttl": [{ "statuses": ["200"], "ttl_s": 1 }], "stale_if_error_s": 3_600 });
+    shop.file["sites"][0]["spec"] = json!({ "domains": ["*"], "virtual_servers": ["http"], "pool": "v1", "filters": { "cache": cache } });
+    shop.cluster.apply(&shop.file).await?;
+    let url = format!("http://{}/", shop.cluster.nodes[0].host().socket(shop.port));
+    let get = async || {
+        let mut curl = std::process::Command::new("curl");
+        curl.args(["--silent", "--fail", &url]);
+        ballast_test_support::process::try_run(curl, LIMIT)
+            .await
+            .is_ok_and(|it| it.status.success())
+    };
+    ensure!(get().await);
+    shop.file["pools"][0]["spec"] = shop.file["pools"][1]["spec"].clone();
+    let (client, mut options) = (shop.cluster.client(), ballast_client::ApplyOptions::default());
+    (options.confirm_within_ms, options.write.auto_confirm) = (Some(600_000), true);
+    client.apply_with(&shop.file, &options).await?;
+    let mut is_hidden = true;
+    wait_for("the rollback", LIMIT, async || {
+        is_hidden &= get().await;
+        client.unconfirmed().await.is_ok_and(|it| it.is_empty())
+    })
+    .await?;
+    let problems = client.status().await?.problems;
+    ensure!(is_hidden, "a client saw an error");
+    ensure!(
+        problems.iter().any(|it| it.contains("more requests to sites/shop failed")),
+        "{problems:?}"
+    );
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_check_rolls_back_a_quiet_route_whose_requests_all_fail() -> Result<()> {
     let lab = Lab::loopback()?;
     let mut shop =

@@ -74,6 +74,19 @@ impl State {
         undo(if is_valid { merged } else { Vec::new() })
     }
 
+    /// Whether later edits have left nothing of `change` for a rollback to do, as a scheduled apply of the old file does.
+    pub fn is_overwritten(&self, change: &ProvisionalChange) -> bool {
+        // A rollback keeps what the change has created if others use it or have edited it.
+        let is_created = |edit: &Edit| {
+            matches!(edit.action, EditAction::Delete)
+                && self.config.resource(edit.kind, &edit.name).is_some()
+        };
+        let undo = || Command::new(Origin::default(), 0, self.undo_command(change.index, None));
+        !(change.changed_since.is_empty() && change.before_others.is_empty())
+            && !change.edits_back.iter().any(is_created)
+            && self.check(&undo()).is_ok_and(|changed| changed.is_empty())
+    }
+
     /// The edit that takes `change` out of a resource, which was like `after` when someone else first edited it.
     fn merged(&self, change: &ProvisionalChange, after: &Edit) -> Option<Edit> {
         let resource = after.resource();
@@ -115,6 +128,8 @@ fn is_rollout_step(before: &Config, after: &Config, resource: &ResourceRef) -> b
         .map(|it| it.sites.get(&resource.name).filter(|_| resource.kind == Kind::Site));
     old.zip(new).is_some_and(|(old, new)| {
         let mut spec = old.spec.clone();
+        // A promotion or an abort also changes the pool that the site or route names.
+        new.spec.rollout.iter().for_each(|it| spec.set_rollout((**it).clone(), 0));
         spec.rollout.clone_from(&new.spec.rollout);
         old.spec.rollout != new.spec.rollout && spec == new.spec && old.labels == new.labels
     })

@@ -243,3 +243,47 @@ fn undo_keeps_other_peoples_later_edits() {
     let undone = &state.cluster.undone[0];
     assert_eq!((undone.kept.len(), undone.overwritten.len()), (3, 1));
 }
+
+#[test]
+fn a_promotion_survives_a_rollback_and_is_not_reported_as_reverted() {
+    use crate::spec::site::SiteSpec;
+    use crate::spec::site::rollout::{Rollout, RolloutSettings, RolloutState};
+
+    let site = |domain: &str, rollout_state, at_ms| {
+        let spec =
+            serde_json::json!({ "domains": [domain], "virtual_servers": ["http"], "pool": "v1" });
+        let mut spec: SiteSpec = serde_json::from_value(spec).unwrap();
+        spec.set_rollout(
+            Rollout::new(RolloutSettings::new("v2"), "v1").with_state(rollout_state),
+            at_ms,
+        );
+        Edit::put(AnyDraft::Site(Draft::new("shop", spec)), "uid-shop")
+    };
+    let running = site("a.test", RolloutState::Running, 1);
+    let mut state =
+        state(vec![pool("v1", &[80]), pool("v2", &[81]), server("http", 80, "v1"), running]);
+    done(&mut state, 2, provisional(vec![site("b.test", RolloutState::Running, 1)]));
+    done(&mut state, 3, edit(vec![site("b.test", RolloutState::Promoted, 3)]));
+    let undo = state.undo_command(2, None);
+    done(&mut state, 4, undo);
+    let spec = &state.config.sites.get("shop").unwrap().spec;
+    assert_eq!((&*spec.domains[0], &*spec.pool), ("a.test", "v2"));
+    assert_eq!(state.cluster.undone[0].overwritten, []);
+}
+
+#[test]
+fn a_change_counts_as_overwritten_once_a_rollback_has_nothing_left_to_do() {
+    for (actor, later_ports, is_overwritten) in [
+        ("ada", [80, 90], true),
+        ("ada", [81, 91], false),
+        ("bob", [80, 90], true),
+        ("bob", [81, 91], false),
+    ] {
+        let mut state = state(vec![pool("web", &[80, 90])]);
+        done(&mut state, 2, provisional(vec![pool("web", &[81, 90])]));
+        assert!(!state.is_overwritten(&state.cluster.provisional[0]));
+        let origin = Origin { actor: actor.to_owned(), ..Origin::default() };
+        state.apply(3, &Command::new(origin, 3, edit(vec![pool("web", &later_ports)])));
+        assert_eq!(state.is_overwritten(&state.cluster.provisional[0]), is_overwritten, "{actor}");
+    }
+}

@@ -267,3 +267,30 @@ fn retries_count_against_a_canary_and_do_not_excuse_its_errors() {
         assert_eq!(decide(&RolloutSettings::new("v2"), &sample), expected);
     }
 }
+
+#[test]
+fn a_canary_that_gets_all_requests_is_compared_with_the_earlier_ones_of_the_stable_pool() {
+    let pool =
+        |request_count, error_count| Counts { request_count, error_count, ..Counts::default() };
+    for (percent, stable, canary, earlier, fails) in [
+        (10, pool(3, 0), pool(643, 291), pool(0, 0), true),
+        (95, pool(2, 0), pool(4_000, 200), pool(5_000, 0), true),
+        (10, pool(3, 0), pool(643, 291), pool(5_000, 2_300), false),
+        (10, pool(0, 0), pool(4_000, 80), pool(0, 0), false),
+        // The stable pool has its share.
+        (95, pool(5, 0), pool(100, 40), pool(0, 0), false),
+    ] {
+        let sample = Sample { duration_s: 60, stable, canary };
+        let verdict = failure_alone(&RolloutSettings::new("v2"), percent, &sample, &earlier);
+        assert_eq!(verdict, fails.then_some(Verdict::TooManyErrors));
+    }
+    let (mut sample, mut earlier) = (Sample { duration_s: 60, ..Sample::default() }, pool(0, 0));
+    let mut random = StdRng::seed_from_u64(1);
+    for _ in 0..200 {
+        STEADY.serve(&mut earlier, &mut random);
+        Service { median_us: 1e6, ..STEADY }.serve(&mut sample.canary, &mut random);
+    }
+    for (earlier, verdict) in [(earlier, Some(Verdict::TooSlow)), (pool(0, 0), None)] {
+        assert_eq!(failure_alone(&RolloutSettings::new("v2"), 10, &sample, &earlier), verdict);
+    }
+}

@@ -138,7 +138,7 @@ def wait_for_promotion(api: Client, site: str, wait_s: int, changed: bool) -> di
 def evidence(comparison: dict[str, Any]) -> str:
     """The measurements of both pools, as the rest of a sentence."""
     if comparison.get("is_canary_down"):
-        return "; it had no available member"
+        return "; it had no available member, or no healthy instance in its discovery source"
     counts = {"errors": "error_count", "retries": "retry_count", "4xx": "client_error_count", "3xx": "redirect_count"}
     text = ""
     for role in ("canary", "stable"):

@@ -448,3 +448,42 @@ async fn an_instance_that_is_drained_while_it_fails_its_check_stays_out_when_it_
     });
     has_returned.await.map(drop)
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Consul; run `cargo xtask discovery`"]
+async fn a_connection_that_opens_after_its_instance_has_left_gets_no_request() -> Result<()> {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::{TcpSocket, TcpStream};
+
+    let lab = Lab::loopback()?;
+    let (mut pair, consul, origins) = with_consul(&lab).await?;
+    // While its backlog is full, the kernel ignores new connections, like an address that nobody has.
+    let socket = TcpSocket::new_v4()?;
+    socket.bind(([127, 0, 0, 1], 0).into())?;
+    let listener = socket.listen(0)?;
+    let _filler = TcpStream::connect(listener.local_addr()?).await?;
+    register(&consul, "late", "gone", listener.local_addr()?).await?;
+    let service = json!({ "source": "src", "service": "late", "drain_s": 0 });
+    pair.file["pools"][0]["spec"] = json!({ "services": [service], "connect_timeout_ms": 60_000 });
+    pair.cluster.apply(&pair.file).await?;
+    pair.expect_members(&["gone"]).await?;
+
+    let mut client = TcpStream::connect(pair.cluster.nodes[0].host().socket(pair.port)).await?;
+    client.write_all(b"GET / HTTP/1.1\r\nHost: shop.test\r\n\r\n").await?;
+    let in_flight = |status: &ballast_model::status::ClusterStatus| {
+        let mut members = status.nodes[0].status.iter().flat_map(|it| &it.members);
+        members.find(|it| it.member.starts_with("gone.")).map(|it| it.in_flight)
+    };
+    pair.cluster.wait_for_status("the request", LIMIT, |it| in_flight(it) == Some(1)).await?;
+    register(&consul, "late", "c", origins[2].http()).await?;
+    deregister(&consul, "gone").await?;
+    pair.cluster.wait_for_status("its removal", LIMIT, |it| in_flight(it).is_none()).await?;
+
+    listener.accept().await?;
+    let (mut late, _) = tokio::time::timeout(LIMIT, listener.accept()).await??;
+    // The node may keep the connection for a while, but it responds to the client without it.
+    tokio::select! {
+        Ok(byte) = late.read_u8() => anyhow::bail!("the request was sent, starting with {byte}"),
+        read = tokio::time::timeout(LIMIT, client.read_u8()) => Ok(read?.map(drop)?),
+    }
+}

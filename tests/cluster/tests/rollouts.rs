@@ -308,6 +308,11 @@ async fn a_promotion_keeps_sessions_and_outlasts_a_routine_apply() -> Result<()>
     let metric = r#"ballast_rollout_percent{site="shop",pool="v2",state="promoted"} 100"#;
     ensure!(shop.cluster.client().metrics().await?.contains(metric));
 
+    let (mut next, mut options) = (shop.file.clone(), ballast_client::ApplyOptions::default());
+    (next["pools"][0]["spec"]["members"][0]["port"], options.write.dry_run) = (1.into(), true);
+    let plan = shop.cluster.client().apply_with(&next, &options).await?.value.plan;
+    ensure!(plan.diagnostics.iter().any(|it| it.code == "rollout_pool_replaced"), "{plan:?}");
+
     let (_, new_session) = shop.get("a=b").await?;
     shop.file["sites"][0]["spec"]["pool"] = "v2".into();
     shop.cluster.apply(&shop.file).await?;
@@ -454,17 +459,21 @@ async fn a_protected_site_is_not_rolled_out_to_containers_that_another_pool_serv
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_rollout_needs_a_canary_whose_changes_are_confirmed() -> Result<()> {
+async fn a_rollout_needs_a_canary_and_a_stable_pool_whose_changes_are_confirmed() -> Result<()> {
     let lab = Lab::loopback()?;
     let mut shop = Shop::start(Cluster::one_node(&lab).await?, |_| {}).await?;
     shop.cluster.use_node(0).await?;
-    shop.file["pools"][1]["spec"]["members"][0]["weight"] = 2.into();
     let mut options = ballast_client::ApplyOptions::default();
     options.confirm_within_ms = Some(600_000);
-    let change = shop.cluster.client().apply_with(&shop.file, &options).await?.value.index;
-    let refusal = format!("{:?}", shop.roll_out().await.err().context("it has started")?);
-    ensure!(refusal.contains("confirm that change first"), "{refusal}");
-    shop.cluster.ctl().run(["confirm", &change.to_string()]).await?;
+    shop.file["pools"][1]["spec"]["members"][0]["weight"] = 2.into();
+    let mut moved = shop.file.clone();
+    (moved["pools"][0]["name"], moved["sites"][0]["spec"]["pool"]) = ("v0".into(), "v0".into());
+    for file in [&shop.file, &moved] {
+        let change = shop.cluster.client().apply_with(file, &options).await?.value.index;
+        let refusal = format!("{:?}", shop.roll_out().await.err().context("it has started")?);
+        ensure!(refusal.contains("confirm that change first"), "{refusal}");
+        shop.cluster.ctl().run(["confirm", &change.to_string()]).await?;
+    }
     shop.roll_out().await
 }
 

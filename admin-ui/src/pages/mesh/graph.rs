@@ -1,6 +1,6 @@
 //! Draws the service graph. The tables below it have the same facts for screen readers.
 
-use ballast_model::mesh::{MeshStatus, WorkloadState};
+use ballast_model::mesh::MeshStatus;
 use ballast_model::spec::mesh_service::is_ingress;
 use ballast_model::{INGRESS, Kind};
 use leptos::prelude::*;
@@ -153,13 +153,6 @@ fn node(page: Page, name: String, (x, y): (i32, i32), clicks: RwSignal<u32>) -> 
     let state = Memo::new(move |_| {
         let (status, name) = (page.status.read(), name.get_value());
         let service = status.services.iter().find(|it| it.name == name);
-        // A replica is missing from the pool of its primary by design.
-        let owner = service.and_then(|it| it.port_of.as_ref());
-        let replicas = status.workloads.iter().filter(|it| {
-            let serves = it.state == WorkloadState::Healthy
-                && if owner.is_some() { it.ports.contains(&name) } else { it.pool.is_some() };
-            it.service == *owner.unwrap_or(&name) && it.has_other_role && !serves
-        });
         match service.map(|it| (it.healthy_count, it.running_count)) {
             None if name == INGRESS => ("outside", say!("Virtual servers")),
             None if is_ingress(&name) => ("outside", kind::one(Kind::Site).to_owned()),
@@ -167,8 +160,6 @@ fn node(page: Page, name: String, (x, y): (i32, i32), clicks: RwSignal<u32>) -> 
             None => ("outside", say!("Outside your scope")),
             Some((_, 0)) => ("empty", say!("No workloads")),
             Some((healthy, running)) => {
-                let running =
-                    if healthy > 0 { running.saturating_sub(replicas.count()) } else { running };
                 let text = say!("{healthy}/{running} healthy", healthy, running);
                 match healthy {
                     0 => ("down", format!("✕ {text}")),

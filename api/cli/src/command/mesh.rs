@@ -192,6 +192,7 @@ impl Mesh {
             Self::Revoke(workload) => {
                 client.revoke_workload(&workload.service, &workload.workload).await?;
                 warn_of_disconnected_sidecars(&client).await?;
+                workload.warn_of_tokens(&client).await;
                 workload.report(context, "revoked")
             }
         }
@@ -228,6 +229,19 @@ impl Workload {
             )));
         }
         Ok(())
+    }
+
+    /// A revoked machine can enroll again with any valid token that it has.
+    async fn warn_of_tokens(&self, client: &Client) {
+        let tokens = client.mesh_tokens(&self.service).await.unwrap_or_default();
+        let ids: Vec<_> = tokens.iter().map(|it| it.id.as_str()).collect();
+        if !ids.is_empty() {
+            output::note(&safe(&format!(
+                "warning: the machine can enroll again if it has another token of {}; delete those with `ballastctl mesh token delete`: {}",
+                self.service,
+                ids.join(", ")
+            )));
+        }
     }
 
     /// Says why an enabled workload still gets no calls.

@@ -3,7 +3,7 @@
 //! Invariant: a revoked workload stays revoked until its last certificate has expired.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -15,6 +15,10 @@ use crate::base::resource::ResourceRef;
 use crate::config::rejection::Rejection;
 use crate::message;
 use crate::spec::mesh_service::{INGRESS, is_ingress};
+
+mod names;
+
+pub(crate) use names::{requested_name, suffixed};
 
 /// Workloads and enrollment tokens, by ID.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -161,6 +165,9 @@ pub struct EnrollmentToken {
     /// The CA that the token names. None if the mesh's CA had never been rotated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_fingerprint: Option<String>,
+    /// Whether it comes from a backup. A workload that was readmitted may have enrolled with it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_restored: bool,
 }
 
 /// A change to the registry.
@@ -296,6 +303,7 @@ impl MeshChange {
             Self::Register(registrations) => registrations.values().any(is_new),
             Self::Restore(saved) => {
                 saved.restored.is_some()
+                    || saved.tokens.values().any(|it| it.is_restored)
                     || saved.workloads.values().any(|it| {
                         is_new(&it.registration)
                             || it.credential == Credential::Certificate
@@ -340,47 +348,6 @@ impl MeshRegistry {
     /// The workload of `service` with that name, and its ID.
     pub fn find(&self, service: &str, name: &str) -> Option<(&String, &Arc<Workload>)> {
         self.workloads.iter().find(|(_, it)| it.service == service && it.name == name)
-    }
-
-    /// The entry with which the sidecar of the stopped workload `id` has enrolled again. It runs at the same address, and one
-    /// of the two has a suffix to its name.
-    pub fn successor(&self, id: &str, workload: &Workload) -> Option<&Workload> {
-        let address = workload.registration.address.filter(|_| !workload.state().is_running())?;
-        let found = self.workloads.iter().find(|(other_id, it)| {
-            it.service == workload.service
-                && it.state().is_running()
-                && it.registration.address == Some(address)
-                && (workload.name == suffixed(&it.name, id)
-                    || it.name == suffixed(&workload.name, other_id))
-        });
-        found.map(|it| &**it.1)
-    }
-
-    /// Whether a sidecar that enrolls with `name` from `source` was drained before. The entry that enrolled last from that
-    /// machine decides, which may have a suffix. If there is none, the entry with that name counts as the machine's.
-    pub fn was_drained(&self, service: &str, name: &str, source: IpAddr) -> bool {
-        let entries = self.workloads.iter().filter(|(id, it)| {
-            it.service == service && (it.name == name || it.name == suffixed(name, id))
-        });
-        let ip = |it: &Workload| it.registration.address.map(|it| it.ip());
-        let is_known = entries.clone().any(|(_, it)| ip(it) == Some(source));
-        // A workload that is cut off loses its address after a minute.
-        let own = entries
-            .map(|it| it.1)
-            .filter(|it| ip(it).is_none_or(|it| it == source) || !is_known && it.name == name);
-        own.max_by_key(|it| (it.enrolled_at_ms, it.name == name)).is_some_and(|it| it.drained)
-    }
-
-    /// The name that the workload `id` gets if it enrolls as `name`.
-    pub fn granted_name(&self, service: &str, name: &str, id: &str) -> String {
-        let is_taken = self.find(service, name).is_some_and(|(_, other)| {
-            // One that has not connected yet may be enrolling at the same time. A revocation that is repeated after a restore
-            // must reach the backup's workload, and not its replacement.
-            other.state().is_running()
-                || other.is_new()
-                || other.registration.is_restored && other.state() != WorkloadState::Revoked
-        });
-        if is_taken { suffixed(name, id) } else { name.to_owned() }
     }
 
     /// The IDs of the revoked workloads.
@@ -510,7 +477,9 @@ impl MeshRegistry {
         match workload.credential.clone() {
             // Otherwise it could enroll again.
             Credential::Token(id) => _ = self.tokens.remove(&id),
-            Credential::Certificate => {}
+            Credential::Certificate => {
+                self.tokens.retain(|_, it| !it.is_restored || it.service != service);
+            }
             // A pod has enrolled once for each time that it lost its state directory.
             pod @ Credential::Pod(_) => {
                 let same_pod = self.workloads.values_mut().filter(|it| it.credential == pod);
@@ -538,10 +507,6 @@ impl Workload {
         };
         now_ms > self.since_ms.saturating_add(kept_ms)
     }
-}
-
-pub(crate) fn suffixed(name: &str, id: &str) -> String {
-    format!("{name}-{}", id.get(..6).unwrap_or(id))
 }
 
 pub(crate) fn not_found(name: String) -> Rejection {

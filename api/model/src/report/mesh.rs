@@ -120,7 +120,7 @@ pub struct MeshServiceStatus {
     pub authorization: MeshAuthorization,
     /// Workloads that are healthy and not drained.
     pub healthy_count: usize,
-    /// Workloads that are neither offline nor revoked.
+    /// Workloads that are neither offline nor revoked. While one is healthy, those with another role, such as replicas, do not count.
     pub running_count: usize,
 }
 

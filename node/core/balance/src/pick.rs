@@ -242,6 +242,14 @@ impl Pool {
         candidates.indices().next().is_some()
     }
 
+    /// Whether a connection to `member` that took `took_us` to open may have reached another server. The kernel keeps trying
+    /// after a discovered instance has stopped, and the next one that starts often gets its address.
+    pub fn may_be_misdirected(&self, member: &MemberState, took_us: u64) -> bool {
+        /// No instance starts this fast.
+        const TAKEOVER_MIN_US: u64 = 100_000;
+        took_us >= TAKEOVER_MIN_US && member.is_removed() && !self.spec().services.is_empty()
+    }
+
     /// How many members a client that belongs to none could get at `now_ms`. Looks at all members, so it is for
     /// reports.
     pub fn choice_count(&self, now_ms: u64) -> usize {

@@ -11,6 +11,7 @@ use ballast_model::discovery::{DiscoveryStatus, SiteClaim};
 use ballast_model::plan::Guarded;
 use ballast_model::resource::Labels;
 use ballast_model::spec::discovery_source::{CONTROLLER, DiscoveryType, LabelSites, is_edited};
+use ballast_model::spec::site::rollout::RolloutState;
 use ballast_model::spec::site::{ANY_DOMAIN, covers};
 use ballast_model::{
     AnyDraft, Config, Draft, Edit, FieldErrors, Kind, Message, PoolService, PoolSpec, Precondition,
@@ -322,8 +323,14 @@ fn bypass(
     let shared = site.map(|it| config.shared_guards(it)).unwrap_or_default();
     let is_protected =
         |pool: &str| guarded.iter().any(|it| it.pools.contains(pool) && it.exceeds(&shared));
+    // Nobody would see a warning if an automatic rollback published the canary.
+    let is_canary = |pool: &str| {
+        let mut rollouts = config.sites.iter().flat_map(|it| &it.spec.rollout);
+        rollouts.any(|it| it.settings.pool == pool && it.state == RolloutState::RolledBack)
+    };
     let is_used = |pool: &str| {
         !config.referrers(&ResourceRef { kind: Kind::Pool, name: pool.to_owned() }).is_empty()
+            || is_canary(pool)
     };
     let pool = config.pools.iter().find(|pool| {
         pool.spec.services.iter().any(is_same)

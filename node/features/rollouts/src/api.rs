@@ -13,8 +13,8 @@ use ballast_model::spec::policy::Action;
 use ballast_model::spec::site::rollout::{Rollout, RolloutAction, RolloutSettings, RolloutState};
 use ballast_model::status::NodeStatus;
 use ballast_model::{
-    AnyDraft, AnyResource, EditAction, FieldErrors, Kind, Message, PoolService, Role, SiteSpec,
-    State, message,
+    AnyDraft, AnyResource, Edit, EditAction, FieldErrors, Kind, Message, PoolService, Role,
+    SiteSpec, State, message,
 };
 
 use crate::controller::unconfirmed_change;
@@ -98,6 +98,7 @@ async fn start(call: &Call) -> Answer {
     if config.pools.get(&settings.pool).is_some() {
         check_confirmed(call, &settings.pool)?;
     }
+    check_site_confirmed(call, &snapshot.state, settings.route.as_deref())?;
     let is_discovered = config.pools.get(&settings.pool).is_some_and(|it| it.spec.has_discovery());
     let nodes = if is_discovered { reports(&call.app, config).await } else { Vec::new() };
     // A name that is too long for a note is reported below.
@@ -106,11 +107,11 @@ async fn start(call: &Call) -> Answer {
         if let Some(other) =
             site.rollout.as_ref().filter(|it| RolloutAction::Abort.applies_to(it.state))
         {
-            return Err(conflict(message!(
-                "rollout.exists",
-                "the site has a rollout to pool {pool}; abort or finish it first",
-                pool = other.settings.pool
-            )));
+            let pool = &other.settings.pool;
+            return Err(conflict(match other.state.is_active() {
+                true => message!("rollout.exists", "the site has a rollout to pool {pool}; abort or finish it first", pool),
+                false => message!("rollout.unfinished", "the site has a promoted rollout to pool {pool}; finish it first", pool),
+            }));
         }
         let mut errors = FieldErrors::default();
         settings.validate(&mut errors);
@@ -158,6 +159,26 @@ fn check_confirmed(call: &Call, pool: &str) -> Answer<()> {
         "pool {pool} would be edited again if change {change} were rolled back; confirm that change first",
         pool,
         change
+    )))
+}
+
+/// Fails if the rollback of an unconfirmed change would give the site or route another pool, and so end the rollout.
+fn check_site_confirmed(call: &Call, seen: &State, route: Option<&str>) -> Answer<()> {
+    let site = seen.config.sites.get(call.name()).filter(|it| call.scope().owns(&it.labels));
+    let Some(site) = site else { return Ok(()) };
+    let moves = |edit: &Edit| {
+        let EditAction::Put { draft, .. } = &edit.action else { return false };
+        matches!(&**draft, AnyDraft::Site(it) if it.name == site.name && it.spec.pool_of(route) != site.spec.pool_of(route))
+    };
+    let snapshot = call.app.snapshot();
+    let mut changes = snapshot.state.cluster.provisional.iter();
+    let Some(change) = changes.find(|it| it.rollback_edits().iter().any(moves)) else {
+        return Ok(());
+    };
+    Err(conflict(message!(
+        "rollout.site_unconfirmed",
+        "the rollout would end if change {change} were rolled back; confirm that change first",
+        change = change.index
     )))
 }
 

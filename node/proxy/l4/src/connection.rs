@@ -397,7 +397,12 @@ impl Session {
         }
         let address = self.server.member_address(member.address, self.local.port());
         let of_connect = |error| FailureReason::of_connect(&error, address);
+        let clock = &self.worker.context.clock;
+        let begin_us = clock.now_us();
         let connected = source::connect_tcp(address, &pool.spec().source_addresses).await;
+        if pool.may_be_misdirected(&member.state, clock.now_us().saturating_sub(begin_us)) {
+            return Err(FailureReason::ConnectTimeout);
+        }
         if let Some(error) = connected.as_ref().err().filter(|error| source::is_missing(error)) {
             note(error.to_string());
         }

@@ -10,7 +10,9 @@ use serde::{Deserialize, Serialize};
 
 use super::resolve::SidecarConfig;
 use crate::base::resource::Resource;
-use crate::log::mesh::{MeshChange, MeshRegistry, RestoreTime, Workload, WorkloadState, suffixed};
+use crate::log::mesh::{
+    MeshChange, MeshRegistry, RestoreTime, Workload, WorkloadState, requested_name, suffixed,
+};
 use crate::spec::pool::{AdminState, MemberSpec, PoolSpec};
 use crate::state::State;
 
@@ -41,7 +43,9 @@ impl MeshRegistry {
             let drained = match saved.workloads.get(id) {
                 // A drain from another backup is outdated.
                 Some(own) => own.drained || it.drained && !it.registration.is_restored,
-                None => it.drained || saved.was_drained(&it.service, &it.name, source),
+                None => {
+                    it.drained || saved.was_drained(&it.service, requested_name(id, it), source)
+                }
             };
             if drained != it.drained {
                 let (service, workload) = (it.service.clone(), it.name.clone());
@@ -61,6 +65,7 @@ impl MeshRegistry {
     pub fn mark_restored(&mut self, at_s: u64, certificate_lifetime_s: u64) {
         let until_s = at_s + certificate_lifetime_s;
         self.restored = Some(RestoreTime { at_s, until_s });
+        self.tokens.values_mut().for_each(|it| it.is_restored = true);
         for workload in self.workloads.values_mut() {
             let registration = &mut Arc::make_mut(workload).registration;
             registration.is_restored = true;

@@ -48,6 +48,7 @@ fn shop() -> State {
 fn add_token(state: &mut State, single_use: bool) -> Credential {
     let token = EnrollmentToken {
         ca_fingerprint: None,
+        is_restored: false,
         service: "orders".to_owned(),
         secret_hash: String::new(),
         expires_at_ms: 100,
@@ -415,6 +416,47 @@ fn a_restore_keeps_the_drain_and_revocation_of_a_name_that_is_taken() {
         assert!(state.mesh.workloads[present_id].drained);
         assert_eq!(members(&state, "orders"), [("db".to_owned(), admin_state)]);
     }
+}
+
+#[test]
+fn a_former_entry_has_a_successor_although_both_have_a_suffix() {
+    let mut state = shop();
+    let token = add_token(&mut state, false);
+    for (id, at_ms) in [("a1", 1), ("a2", 2), ("a3", 3)] {
+        let (service, name, credential) = ("orders".to_owned(), "db".to_owned(), token.clone());
+        let change =
+            MeshChange::Enroll { id: id.to_owned(), service, name, credential, drained: false };
+        state.change_mesh(&change, at_ms).unwrap();
+        register(&mut state, id, 1, WorkloadState::Offline, "orders");
+        if id == "a2" {
+            Arc::make_mut(&mut state.mesh).mark_restored(0, 0);
+        }
+    }
+    register(&mut state, "a3", 2, WorkloadState::Healthy, "orders");
+    let mesh = &state.mesh;
+    assert_eq!(mesh.successor("a1", &mesh.workloads["a1"]).unwrap().name, "db-a3");
+    assert!(mesh.namesake("a1", &mesh.workloads["a1"]).is_none());
+    assert_eq!(mesh.namesake("a2", &mesh.workloads["a2"]).unwrap().name, "db-a3");
+    assert_eq!(["a1", "a3"].map(|id| mesh.predecessors(id, &mesh.workloads[id]).len()), [0, 2]);
+
+    // The backup says that it runs.
+    register(&mut state, "a2", 2, WorkloadState::Healthy, "orders");
+    assert!(state.mesh.namesake("a2", &state.mesh.workloads["a2"]).is_none());
+    Arc::make_mut(&mut state.mesh).mark_restored(0, 0);
+    assert!(state.mesh.namesake("a2", &state.mesh.workloads["a2"]).is_some());
+}
+
+#[test]
+fn revoking_a_readmitted_workload_deletes_the_restored_tokens_and_blocks_its_name() {
+    let mut state = shop();
+    add_token(&mut state, false);
+    Arc::make_mut(&mut state.mesh).mark_restored(0, 0);
+    enroll(&mut state, "a", &Credential::Certificate, 1).unwrap();
+    assert!(!state.mesh.is_revoked_since_restore("orders", "a"));
+    revoke(&mut state, "a");
+    assert!(state.mesh.tokens.is_empty() && state.mesh.is_revoked_since_restore("orders", "a"));
+    Arc::make_mut(&mut state.mesh).mark_restored(1, 0);
+    assert!(!state.mesh.is_revoked_since_restore("orders", "a"));
 }
 
 #[test]

@@ -87,7 +87,8 @@ impl State {
             && self.check(&undo()).is_ok_and(|changed| changed.is_empty())
     }
 
-    /// The edit that takes `change` out of a resource, which was like `after` when someone else first edited it.
+    /// The edit that takes `change` out of a resource, which was like `after` when someone else first edited it. None if
+    /// the whole resource must be rolled back.
     fn merged(&self, change: &ProvisionalChange, after: &Edit) -> Option<Edit> {
         let resource = after.resource();
         let before = self.with_current_states(
@@ -95,12 +96,21 @@ impl State {
             change.edits_back.iter().find(|it| it.resource() == resource)?,
         );
         let mut edit = self.config.edit_to_restore(&resource);
+        let current = self.config.resource(resource.kind, &resource.name);
+        let precondition =
+            current.map_or(Precondition::Absent, |it| Precondition::Revision(it.revision()));
         if let (
             EditAction::Put { draft: before, .. },
             EditAction::Put { draft: after, .. },
             EditAction::Put { draft, .. },
         ) = (&before.action, &after.action, &mut edit.action)
         {
+            // A secret was given for one destination, which the other version may have changed.
+            if after.sealed() != draft.sealed() {
+                return Some(edit.only_if(precondition));
+            } else if before.sealed() != after.sealed() && resource.kind != Kind::Certificate {
+                return None;
+            }
             let [before, after, current] =
                 [before, after, &*draft].map(|it| serde_json::to_value(it).unwrap_or_default());
             let mut reverted = merge::revert(&before, &after, &current);
@@ -115,10 +125,7 @@ impl State {
             reverted.validate(&mut errors);
             **draft = errors.is_empty().then_some(reverted)?;
         }
-        let current = self.config.resource(resource.kind, &resource.name);
-        Some(edit.only_if(
-            current.map_or(Precondition::Absent, |it| Precondition::Revision(it.revision())),
-        ))
+        Some(edit.only_if(precondition))
     }
 }
 

@@ -287,3 +287,30 @@ fn a_change_counts_as_overwritten_once_a_rollback_has_nothing_left_to_do() {
         assert_eq!(state.is_overwritten(&state.cluster.provisional[0]), is_overwritten, "{actor}");
     }
 }
+
+#[test]
+fn a_rollback_never_combines_a_secret_with_the_url_of_another_version() {
+    let sealed =
+        |text: &str| Sealed { key_id: 1, nonce: String::new(), ciphertext: text.to_owned() };
+    let source = |(port, secret): (u16, Option<&str>)| {
+        let spec =
+            serde_json::json!({ "type": "consul", "url": format!("http://consul.test:{port}") });
+        let mut spec: crate::DiscoverySourceSpec = serde_json::from_value(spec).unwrap();
+        spec.secret_sealed = secret.map(sealed);
+        Edit::put(AnyDraft::DiscoverySource(Draft::new("dc", spec)), "uid-dc")
+    };
+    for [before, changed, later, expected] in [
+        [(1, Some("a")), (1, None), (2, None), (1, Some("a"))],
+        [(1, None), (2, None), (2, Some("b")), (2, Some("b"))],
+    ] {
+        let mut state = state(vec![source(before)]);
+        done(&mut state, 2, provisional(vec![source(changed)]));
+        let origin = Origin { actor: "grace".to_owned(), ..Origin::default() };
+        state.apply(3, &Command::new(origin, 3, edit(vec![source(later)])));
+        let undo = state.undo_command(2, None);
+        done(&mut state, 4, undo);
+        let spec = &state.config.discovery_sources.get("dc").unwrap().spec;
+        assert!(spec.url.ends_with(&format!(":{}", expected.0)), "{}", spec.url);
+        assert_eq!(spec.secret_sealed, expected.1.map(sealed));
+    }
+}

@@ -1,6 +1,6 @@
 //! Keeps sites from labels from blocking or outlasting the rollback of an unconfirmed change.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ballast_model::{
     AnyDraft, Command, Config, Edit, Kind, Origin, Outcome, Precondition, State, message,
@@ -9,7 +9,7 @@ use ballast_model::{
 use super::{Claims, Plan, Refusal, allows_domain, bypass, is_customized, is_own};
 
 /// Turns the changes in `plan` into refusals if their sites would block a rollback, for example by taking a domain that it
-/// returns, or would be refused after it.
+/// returns, or would be refused after it. Adds a warning to each refusal that a rollback would lift.
 pub(crate) fn hold(state: &State, claims: &Claims, plan: &mut Plan) {
     let rolled_back = |config: &Config, change: u64| {
         let mut state = state.clone();
@@ -18,10 +18,22 @@ pub(crate) fn hold(state: &State, claims: &Claims, plan: &mut Plan) {
         matches!(state.rehearse(u64::MAX, &undo), Outcome::Applied { .. }).then_some(state.config)
     };
     for change in state.cluster.provisional.iter().map(|it| it.index) {
-        if plan.changes.is_empty() {
+        if plan.changes.is_empty() && plan.refusals.is_empty() {
             return;
         }
         let Some(earlier) = rolled_back(&state.config, change) else { continue };
+        let freed = super::plan(&earlier, (claims, &BTreeSet::new()), |_, _| false).changes;
+        for refusal in &mut plan.refusals {
+            if freed.contains_key(&refusal.service) && earlier.sites.get(&refusal.service).is_none()
+            {
+                refusal.why = message!(
+                    "discovery.published_by_rollback",
+                    "{why}; if change {change} is rolled back, the label publishes a site without protections",
+                    why = refusal.why.clone(),
+                    change
+                );
+            }
+        }
         let guarded = earlier.guarded();
         let would_bypass = |service: &String| {
             let mut sources = claims.iter().filter(|it| it.0.service == *service).map(|it| &it.1);

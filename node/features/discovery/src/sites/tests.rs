@@ -435,3 +435,33 @@ fn a_site_is_withdrawn_while_a_protected_site_uses_its_pool() {
         config = next;
     }
 }
+
+#[test]
+fn an_automatic_rollback_does_not_publish_containers_without_a_warning() {
+    use ballast_model::spec::site::rollout::{Rollout, RolloutSettings};
+    use ballast_model::{Command, CommandBody, Origin, State};
+
+    let (claims, services) = (["b pay2 pay2.test"], json!([{ "source": "b", "service": "pay2" }]));
+    let before =
+        with(&config(), Kind::Pool, json!({ "name": "next", "spec": { "services": services } }));
+    let site = |state| {
+        let mut draft = before.sites.get("pay").unwrap().to_draft();
+        draft
+            .spec
+            .set_rollout(Rollout::new(RolloutSettings::new("next"), "pay").with_state(state), 1);
+        vec![Edit::put(AnyDraft::Site(draft), random_id())]
+    };
+    let rolled_back = before.edited(&site(RolloutState::RolledBack), 2, 2).unwrap();
+    assert_eq!(apply(&rolled_back, &claims, true).1, ["discovery.service_in_use"]);
+
+    let mut draft = before.sites.get("pay").unwrap().to_draft();
+    draft.spec.pool = "next".to_owned();
+    let edits = vec![Edit::put(AnyDraft::Site(draft), random_id())];
+    let body =
+        CommandBody::ProvisionalEdit { edits, confirm_within_ms: 1_000, auto_confirm: false };
+    let mut state = State { config: before.clone(), ..State::default() };
+    state.apply(2, &Command::new(Origin::default(), 2, body));
+    let mut plan = plan(&state.config, (&parse(&claims), &BTreeSet::new()), |_, _| false);
+    pending::hold(&state, &parse(&claims), &mut plan);
+    assert_eq!(plan.refusals[0].why.id(), Some("discovery.published_by_rollback"));
+}

@@ -186,6 +186,7 @@ async fn create_token(call: &Call) -> Answer {
     let authorities = ca::Current::of(&call.app, call.app.snapshot())?.authorities;
     let secret = Token::generate(authorities.newest().fingerprint());
     let token = EnrollmentToken {
+        is_restored: false,
         service: service.name.clone(),
         ca_fingerprint: authorities.published().map(|_| secret.ca_fingerprint.clone()),
         secret_hash: secret.secret_hash(),
@@ -208,6 +209,10 @@ async fn create_token(call: &Call) -> Answer {
 fn explain(call: &Call) -> Answer {
     let (MeshExplainRequest { from, method, path }, snapshot) = (call.json()?, call.snapshot());
     let Resource { name, spec, .. } = service(call, &snapshot)?;
+    // A port makes its calls as the service that it belongs to.
+    let owner =
+        snapshot.state.config.mesh_services.get(&from).and_then(|it| it.spec.port_of.clone());
+    let from = owner.unwrap_or(from);
     let (method, path) = (
         method.map_or("GET".to_owned(), |it| it.to_ascii_uppercase()),
         path.unwrap_or("/".to_owned()),

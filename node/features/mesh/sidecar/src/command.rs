@@ -121,7 +121,7 @@ pub fn drain(arguments: &DrainArguments) -> Result<()> {
     if !pools.is_empty() {
         let _closed = writeln!(
             std::io::stderr(),
-            "warning: this was the last workload of {pools}, apart from standbys; restart the sidecar to bring it back"
+            "warning: this was the last workload of {pools}, so calls fail unless a standby takes them; restart the sidecar to bring it back"
         );
     }
     Ok(())

@@ -83,11 +83,14 @@ impl Exchange<'_> {
         let connected = guard.until_ended(wait).await;
         let now_us = worker.context.clock.now_us();
         let connected_us = tcp_us.get().unwrap_or(now_us);
-        self.record.connect_us = Some(connected_us.saturating_sub(start_us));
+        let took_us = connected_us.saturating_sub(start_us);
+        self.record.connect_us = Some(took_us);
         self.record.tls_us = tcp_us.get().map(|tcp_us| now_us.saturating_sub(tcp_us));
         let reason = match connected {
+            Ok(Ok(_)) if chosen.pool.may_be_misdirected(&chosen.member.state, took_us) => {
+                FailureReason::ConnectTimeout
+            }
             Ok(Ok(stream)) => {
-                let took_us = connected_us.saturating_sub(start_us);
                 chosen.counters.count(|shard| shard.connected(took_us));
                 return Ok(stream);
             }

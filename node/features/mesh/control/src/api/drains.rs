@@ -26,38 +26,26 @@ pub(super) async fn revoke(call: &Call) -> Answer {
     record_unknown(call).await?;
     let snapshot = call.fresh_snapshot().await?;
     let workload = workload(call, &snapshot)?;
-    let revocation =
-        MeshChange::Revoke { service: workload.service.clone(), workload: workload.name.clone() };
-    let response = change(call, revocation).await?;
+    let revocation = |it: &Workload| MeshChange::Revoke {
+        service: it.service.clone(),
+        workload: it.name.clone(),
+    };
+    let response = change(call, revocation(workload)).await?;
+    let registry = &snapshot.state.mesh;
+    let own = registry.find(&workload.service, &workload.name);
+    // Whoever controls the machine may have kept its earlier keys.
+    for earlier in own.map(|(id, it)| registry.predecessors(id, it)).unwrap_or_default() {
+        crate::runtime::propose(&call.app.store, revocation(earlier)).await?;
+    }
     check_owners(&call.app, workload).await?;
     check_successor(&snapshot.state, workload)?;
     Ok(response)
 }
 
-/// Fails if `workload` has stopped, and its machine probably runs another one, which the operator may have meant. That one has
-/// the same name with a suffix, or the same address.
+/// Fails if `workload` has stopped, and its machine probably runs another one, which the operator may have meant.
 fn check_successor(state: &State, workload: &Workload) -> Answer<()> {
-    let is_suffixed = |long: &str, short: &str, id: &str| {
-        long.strip_prefix(short)
-            .and_then(|it| it.strip_prefix('-'))
-            .is_some_and(|it| id.get(..6) == Some(it))
-    };
-    let own =
-        state.mesh.find(&workload.service, &workload.name).filter(|it| !it.1.state().is_running());
-    let Some((own_id, _)) = own else { return Ok(()) };
-    let address = workload.registration.address;
-    let mut running = state
-        .mesh
-        .workloads
-        .iter()
-        .filter(|(_, it)| it.service == workload.service && it.state().is_running());
-    let successor = running.find(|(id, it)| {
-        is_suffixed(&it.name, &workload.name, id)
-            || address.is_some()
-                && it.registration.address == address
-                && !is_suffixed(&workload.name, &it.name, own_id)
-    });
-    let Some((_, other)) = successor else { return Ok(()) };
+    let own = state.mesh.find(&workload.service, &workload.name);
+    let Some(other) = own.and_then(|(id, it)| state.mesh.namesake(id, it)) else { return Ok(()) };
     let detail = message!(
         "mesh.workload_replaced",
         "the change is stored, but {name} had already stopped; its machine may now run {other}, so also run the command for {other} if you meant that machine",

@@ -98,10 +98,22 @@ pub(super) fn combine(app: &App, state: &State, reports: &Reports<'_>) -> MeshSt
             }
         }
     }
+    let others: Vec<_> = workloads.iter().filter(|it| it.has_other_role).collect();
     let services = state.config.mesh_services.iter().map(|service| {
         let count_of = |name: &str| counts.get(name).copied().unwrap_or_default();
         let identity = service.spec.port_of.as_ref().unwrap_or(&service.name);
-        let (healthy_count, running_count) = (count_of(&service.name).0, count_of(identity).1);
+        // A replica is missing from the pool of its primary by design.
+        let replicas = others.iter().filter(|it| {
+            let is_member = if *identity == service.name {
+                it.pool.is_some()
+            } else {
+                it.ports.contains(&service.name)
+            };
+            it.service == *identity && !(is_member && it.state == WorkloadState::Healthy)
+        });
+        let healthy_count = count_of(&service.name).0;
+        let replica_count = if healthy_count > 0 { replicas.count() } else { 0 };
+        let running_count = count_of(identity).1.saturating_sub(replica_count);
         MeshServiceStatus {
             name: service.name.clone(),
             spiffe_id: spiffe_id(trust_domain.as_deref().unwrap_or_default(), identity),

@@ -119,7 +119,9 @@ pub(super) async fn readmit(
     let is_entitled = !state.mesh.workloads.contains_key(&id)
         && state.mesh.restored.is_some_and(|it| identity.not_before_s < it.at_s)
         && identity.not_after_s > since_epoch().as_secs();
-    let Some(service) = service.filter(|_| is_entitled).map(|it| &it.name) else { return Ok(()) };
+    let service =
+        service.filter(|it| is_entitled && !state.mesh.is_revoked_since_restore(&it.name, &name));
+    let Some(service) = service.map(|it| &it.name) else { return Ok(()) };
     retire_predecessor(server, state, (service, &name), peer).await?;
     let drained = state.mesh.was_drained(service, &name, peer.ip().to_canonical());
     // The history shows the name in the command.

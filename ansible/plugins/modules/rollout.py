@@ -152,7 +152,7 @@ def evidence(comparison: dict[str, Any]) -> str:
 
 
 def warn_if_unchecked(module: AnsibleModule, api: Client, rollout: dict[str, Any]) -> None:
-    """Warns if the pool has been edited since `rollout` moved the site to it, so that its result describes another version."""
+    """Warns if the pool has been edited since `rollout` moved the site to it, and so may run another version."""
     pool = module.params["pool"]
     if rollout["settings"]["pool"] == pool and api.get("pools", pool)["updated_at_ms"] > rollout["changed_at_ms"]:
         module.warn(

@@ -106,9 +106,14 @@ impl Sidecar {
         self.arguments[0] = format!("--server={server}");
     }
 
+    /// Makes it use the machine's real host name from its next start.
+    pub fn clear_name(&mut self) {
+        self.arguments.retain(|it| !it.starts_with("--name="));
+    }
+
     /// Makes it enroll with this name instead of its host's.
     pub fn set_name(&mut self, name: &str) {
-        self.arguments.retain(|it| !it.starts_with("--name="));
+        self.clear_name();
         self.arguments.push(format!("--name={name}"));
     }
 

@@ -176,8 +176,10 @@ impl Mesh {
             Self::Drain { workload, force, wait, wait_timeout_s } => {
                 let drained =
                     client.drain_workload(&workload.service, &workload.workload, force).await;
-                drained
-                    .map_err(|error| Failure::from(error).with_hint("not_able", "add --force").with_hint("no_quorum", "a workload needs a quorum; without one, run `ballastd sidecar-drain` on its machine"))?;
+                drained.map_err(|error| {
+                    let local = "to drain a workload without a quorum, run `ballastd sidecar-drain` on its machine";
+                    Failure::from(error).with_hint("not_able", "add --force").with_hint("no_quorum", local)
+                })?;
                 workload.warn_of_disconnected_callers(&client).await?;
                 if wait {
                     workload.wait_until_idle(&client, wait_timeout_s).await?;

@@ -95,7 +95,7 @@ pub(crate) fn decide_step(
 }
 
 /// How the canary fails while the stable pool gets too little of its share for a comparison, as when `stable_by` sends one
-/// large client to the canary. The stable pool's `earlier` requests stand in. If those are too few as well, it counts as free
+/// large client to the canary. The stable pool's `earlier` requests are used instead. If those are too few as well, it counts as free
 /// of errors, and response times are not compared.
 pub(crate) fn failure_alone(
     settings: &RolloutSettings,

@@ -201,3 +201,26 @@ async fn of_two_simultaneous_drains_one_is_refused() -> Result<()> {
     }
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn another_host_name_means_a_copy_only_at_another_address() -> Result<()> {
+    let lab = Lab::namespaces()?;
+    let cluster = Cluster::one_node(&lab).await?;
+    let ports = Ports { shop: 80, orders: 9_001, stock: 9_002, db: 9_003 };
+    cluster.apply(&declaration(ports, 15_010, 3_600)).await?;
+    let mut renamed = Sidecar::start(&cluster, &lab.host("web-1", 25)?, "web", None).await?;
+    renamed.sigterm(LIMIT).await?;
+    let mut copy = Sidecar::prepare(&cluster, &lab.host("web-2", 26)?, "web", None).await?;
+    let mut command = std::process::Command::new("cp");
+    command.arg("-a").arg(renamed.host().dir()?.join("sidecar")).arg(copy.host().dir()?);
+    ensure!(process::try_run(command, LIMIT).await?.status.success());
+    for sidecar in [&mut renamed, &mut copy] {
+        sidecar.clear_name();
+        sidecar.resume()?;
+    }
+    renamed.wait_for_state(&cluster, WorkloadState::Healthy).await?;
+    wait_for("the copy to enroll", LIMIT, async || copy.log().contains("enrolled")).await?;
+    ensure!(!renamed.log().contains("enrolling again"), "{}", renamed.log());
+    ensure!(cluster.client().mesh_status().await?.workloads.len() == 2);
+    Ok(())
+}

@@ -173,6 +173,7 @@ async fn attend(
     }
     let ca_fingerprint = sidecar.credentials.ca_fingerprint().unwrap_or_default();
     let (channel, local) = connect(&sidecar.credentials, ca_fingerprint, server).await?;
+    sidecar.local_ip.set(Some(local));
     let pending = sidecar.received.borrow().clone();
     let now = Instant::now();
     let mut session = Session {

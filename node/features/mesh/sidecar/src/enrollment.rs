@@ -2,7 +2,7 @@
 
 use std::convert::Infallible;
 use std::io::Read;
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
@@ -53,7 +53,9 @@ pub(super) fn resume(
     let stored = state_dir.read::<StoredIdentity>();
     let ticket = read_ticket(arguments);
     let stored = stored.filter(|stored| {
-        let is_copy = stored.name != name(arguments) && ticket.is_ok();
+        // A machine that gets another host name keeps its address, which a copy cannot have at the same time.
+        let is_renamed = || arguments.name.is_none() && stored.ip.is_some_and(is_own_address);
+        let is_copy = stored.name != name(arguments) && ticket.is_ok() && !is_renamed();
         if is_copy {
             tracing::warn!(
                 stored = stored.name,
@@ -109,7 +111,8 @@ pub(super) fn read_ticket(arguments: &Arguments) -> Result<Ticket> {
 
 /// Enrolls at one node.
 pub(super) async fn enroll(sidecar: &Sidecar, server: SocketAddr, ticket: Ticket) -> Result<()> {
-    let (mut channel, _) = connect(&Arc::default(), ticket.ca_fingerprint, server).await?;
+    let (mut channel, local) = connect(&Arc::default(), ticket.ca_fingerprint, server).await?;
+    sidecar.local_ip.set(Some(local));
     let KeyRequest { key_pem, request_pem } = KeyRequest::generate()?;
     let (service, name) = (sidecar.arguments.service.clone(), name(&sidecar.arguments));
     channel
@@ -139,8 +142,8 @@ pub(super) async fn install(sidecar: &Sidecar, chain_pem: String, key_pem: Strin
             .filter(|it| Some(&it.ca_fingerprint) != ca.as_ref())
             .map(|it| it.id()),
     };
-    *unsaved =
-        Some(StoredIdentity { name: name(&sidecar.arguments), chain_pem, key_pem, retired_ticket });
+    let (name, ip) = (name(&sidecar.arguments), sidecar.local_ip.get());
+    *unsaved = Some(StoredIdentity { name, ip, chain_pem, key_pem, retired_ticket });
     drop(unsaved);
     save(sidecar).await;
     Ok(())
@@ -166,6 +169,19 @@ pub(super) async fn save(sidecar: &Sidecar) {
         Some(_) => {}
     }
     sidecar.save_error.replace(error);
+}
+
+/// Whether this machine has `ip`. Loopback addresses do not count, because every machine has them.
+fn is_own_address(ip: IpAddr) -> bool {
+    let any = if ip.is_ipv4() {
+        Ipv4Addr::UNSPECIFIED.into()
+    } else {
+        IpAddr::from(Ipv6Addr::UNSPECIFIED)
+    };
+    // This only selects a route. Binding to `ip` would prove nothing, because `ip_nonlocal_bind` allows any address.
+    let source =
+        UdpSocket::bind((any, 0)).and_then(|it| it.connect((ip, 9)).and_then(|()| it.local_addr()));
+    !ip.is_loopback() && source.is_ok_and(|it| it.ip() == ip)
 }
 
 fn name(arguments: &Arguments) -> String {

@@ -76,7 +76,9 @@ struct Sidecar {
     upgrade_error: RefCell<Option<String>>,
     /// The identity in use, until it is in the state directory.
     unsaved_identity: tokio::sync::Mutex<Option<StoredIdentity>>,
-    /// Why that identity cannot be stored.
+    /// The address from which it has last connected to the cluster.
+    local_ip: Cell<Option<std::net::IpAddr>>,
+    /// Why its identity cannot be stored.
     save_error: RefCell<Option<String>>,
     /// Whether this process has stored its latest configuration. The process before it may have failed to.
     is_config_stored: Cell<bool>,
@@ -143,6 +145,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<()> {
         stale_count: Cell::new(0),
         old_processes: Vec::new(),
         upgrade_error: RefCell::default(),
+        local_ip: Cell::default(),
         unsaved_identity: tokio::sync::Mutex::default(),
         save_error: RefCell::default(),
         is_config_stored: Cell::new(false),

@@ -22,8 +22,11 @@ pub(super) trait Stored: Serialize + DeserializeOwned {
 /// The workload's identity.
 #[derive(Serialize, Deserialize)]
 pub(super) struct StoredIdentity {
-    /// The name that it enrolled with. Another name means that the directory was copied, as with a VM image.
+    /// The name that it enrolled with. Another name at another address means that the directory was copied, as with a VM image.
     pub(super) name: String,
+    /// The address from which it got the certificate.
+    #[serde(default)]
+    pub(super) ip: Option<std::net::IpAddr>,
     pub(super) chain_pem: String,
     pub(super) key_pem: String,
     /// The ID of the ticket that it had when a rotation replaced that ticket's CA.

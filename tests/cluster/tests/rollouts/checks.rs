@@ -271,8 +271,7 @@ async fn a_check_does_not_compare_with_the_time_of_an_aborted_rollout() -> Resul
         all.into_iter().find(|it| it.code == "change_failed_check")
     })
     .await?;
-    // Without a baseline, the check compares the change's own requests with the same ones without errors.
-    let count = |period: &str| &failure.parameters[period]["request_count"];
-    ensure!(count("before") == count("after"), "{}", failure.message);
+    // The site had traffic only during the rollout.
+    ensure!(failure.parameters["before"]["request_count"] == 0, "{}", failure.message);
     Ok(())
 }

@@ -5,7 +5,7 @@ mod start;
 use ballast_client::WriteOptions;
 use ballast_model::Role;
 use ballast_model::spec::site::rollout::{
-    PoolComparison, PoolMeasurement, Rollout, RolloutAction, RolloutState,
+    Excess, PoolComparison, PoolMeasurement, Rollout, RolloutAction, RolloutState,
 };
 use leptos::prelude::*;
 use leptos::task::spawn_local;
@@ -166,10 +166,14 @@ fn progress(rollout: &Rollout) -> AnyView {
             let cause = match rollout.comparison.unwrap_or_default() {
                 it if it.is_canary_down => say!("Pool {canary} had no available member.", canary),
                 it if it.is_canary_slow => say!("Pool {canary} was too slow.", canary),
-                _ => say!(
-                    "Pool {canary} had too many errors, retries, 4xx or 3xx responses.",
-                    canary
-                ),
+                it => match it.canary.excess_over(&it.stable) {
+                    Excess::Errors => say!("Pool {canary} had too many errors.", canary),
+                    Excess::Retries => say!("Pool {canary} needed too many retries.", canary),
+                    Excess::ClientErrors => {
+                        say!("Pool {canary} had too many 4xx responses.", canary)
+                    }
+                    Excess::Redirects => say!("Pool {canary} had too many 3xx responses.", canary),
+                },
             };
             (State::Bad, tr!("Rolled back"), format!("{cause} {}", back()))
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use ballast_client::Client;
 use ballast_model::spec::policy::StableBy;
 use ballast_model::spec::site::rollout::{
-    self, PoolMeasurement, RolloutAction, RolloutSettings, RolloutState,
+    self, Excess, PoolMeasurement, RolloutAction, RolloutSettings, RolloutState,
 };
 use clap::{Args, Subcommand};
 
@@ -232,7 +232,12 @@ fn summary(rollout: &rollout::Rollout) -> String {
                     "had no available member, or no healthy instance in its discovery source"
                 }
                 it if it.is_canary_slow => "was too slow",
-                _ => "had too many errors, retries, 4xx or 3xx responses",
+                it => match it.canary.excess_over(&it.stable) {
+                    Excess::Errors => "had too many errors",
+                    Excess::Retries => "needed too many retries",
+                    Excess::ClientErrors => "had too many 4xx responses",
+                    Excess::Redirects => "had too many 3xx responses",
+                },
             };
             format!(
                 "rolled back at {step}, because pool {canary} {cause}: pool {stable} gets all traffic"

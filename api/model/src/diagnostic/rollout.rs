@@ -3,7 +3,7 @@
 use super::Subject;
 use super::phrase::Phrase;
 use crate::base::kind::Kind;
-use crate::spec::site::rollout::PoolMeasurement;
+use crate::spec::site::rollout::{Excess, PoolMeasurement};
 
 diagnoses! {
     /// What has stopped a rollout.
@@ -22,7 +22,12 @@ diagnoses! {
             cause = match is_slow {
                 true if canary.average_us <= stable.average_us => phrase!("most of its responses were too slow, which the averages hide"),
                 true => phrase!("its responses were too slow"),
-                false => phrase!("it had too many errors, retries, 4xx or 3xx responses"),
+                false => match canary.excess_over(stable) {
+                    Excess::Errors => phrase!("it had too many errors"),
+                    Excess::Retries => phrase!("too many of its requests had to be retried"),
+                    Excess::ClientErrors => phrase!("it had too many 4xx responses"),
+                    Excess::Redirects => phrase!("it had too many 3xx responses"),
+                },
             },
             canary = figures(canary),
             stable = figures(stable);

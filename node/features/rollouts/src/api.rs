@@ -138,7 +138,7 @@ async fn start(call: &Call) -> Answer {
             let message = message!(
                 "rollout.service_exposed",
                 "has a service that pool {pool} selects too, where the site's protections do not apply; use another service, or \
-                 remove it from that pool and confirm that change",
+                 remove it permanently from that pool",
                 pool = if call.scope().sees(&labels) { &pool } else { "…" }
             );
             errors.push("pool", "not_allowed", message);

@@ -127,6 +127,32 @@ async fn a_service_whose_workloads_were_replaced_after_the_backup_keeps_its_call
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_repeated_revocation_covers_a_machine_that_enrolled_again_after_the_backup() -> Result<()>
+{
+    let mut shop = Shop::on_one_node().await?;
+    let backup = back_up(&shop, "lb.age").await?;
+    shop.db.sigterm(LIMIT).await?;
+    shop.db.wait_for_state(&shop.cluster, WorkloadState::Offline).await?;
+    std::fs::remove_dir_all(shop.db.host().dir()?.join("sidecar"))?;
+    shop.db.resume()?;
+    shop.db.wait_for_state(&shop.cluster, WorkloadState::Healthy).await?;
+    shop.db.process()?.kill()?;
+    let _lab = replace_cluster(&mut shop).await?;
+    restore(&shop, &backup, &["--wait"]).await?;
+    shop.cluster.client().revoke_workload("db", "db-1").await?;
+
+    let server = sidecar::servers(&shop.cluster).await?.first().context("no server")?.parse()?;
+    shop.db.set_server(server);
+    shop.db.resume()?;
+    ensure!(!shop.db.process()?.wait(LIMIT).await?.success());
+    let mut workloads = shop.cluster.client().mesh_status().await?.workloads;
+    workloads.retain(|it| it.service == "db");
+    let states: Vec<_> = workloads.iter().map(|it| it.state).collect();
+    ensure!(states == [WorkloadState::Revoked; 2], "{workloads:?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_dead_workload_goes_offline_when_another_service_has_its_address() -> Result<()> {
     let mut shop = Shop::on_one_node().await?;
     // Sidecars on the loopback interface connect from this address.

@@ -264,6 +264,9 @@ async fn the_former_entry_of_a_sidecar_that_enrolled_again_does_not_hold_up_a_ro
     let former =
         workloads.iter().find(|it| it.name.starts_with("db-1-")).context("no former entry")?;
     ensure!(former.health_reason.is_none(), "{former:?}");
+    db.cluster.client().drain_workload("db", "db-1", true).await?;
+    let workloads = db.cluster.client().mesh_status().await?.workloads;
+    ensure!(workloads.iter().filter(|it| it.drained).count() == 2, "{workloads:?}");
     db.cluster.client().revoke_workload("db", "db-1").await?;
     let workloads = db.cluster.client().mesh_status().await?.workloads;
     let is_cut_off = |it: &&ballast_model::mesh::WorkloadStatus| it.state == WorkloadState::Revoked;

@@ -122,6 +122,19 @@ pub struct PoolMeasurement {
     pub average_us: u64,
 }
 
+/// The kind of response that a canary had too many of.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Excess {
+    /// See [`PoolMeasurement::error_count`].
+    Errors,
+    /// Attempts that were retried.
+    Retries,
+    /// 4xx responses.
+    ClientErrors,
+    /// 3xx responses.
+    Redirects,
+}
+
 /// What a user can do with a rollout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RolloutAction {
@@ -177,6 +190,19 @@ impl RolloutState {
 }
 
 impl PoolMeasurement {
+    /// The kind whose share exceeds that in `stable` the most, as a multiple of its default limit.
+    pub fn excess_over(&self, stable: &Self) -> Excess {
+        let shares = |it: &Self| {
+            let [errors, client_errors, redirects] = it.percents();
+            let retries = 100.0 * it.retry_count as f64 / it.request_count.max(1) as f64;
+            [redirects / 25.0, client_errors / 10.0, retries, errors]
+        };
+        let (own, others) = (shares(self), shares(stable));
+        let kinds = [Excess::Redirects, Excess::ClientErrors, Excess::Retries, Excess::Errors];
+        let increases = (0..kinds.len()).map(|it| (own[it] - others[it], kinds[it]));
+        increases.max_by(|a, b| a.0.total_cmp(&b.0)).map_or(Excess::Errors, |it| it.1)
+    }
+
     /// The shares of the errors, of the 4xx responses and of the 3xx responses, in percent.
     pub fn percents(&self) -> [f64; 3] {
         let counts = [self.error_count, self.client_error_count, self.redirect_count];

@@ -108,3 +108,25 @@ fn a_finished_rollout_leaves_the_pool_to_the_file() {
     assert_eq!(written(site.clone(), &stored(None, RolloutState::Promoted)).pool, "v2");
     assert_eq!(written(file("v1"), &site).pool, "v1");
 }
+
+#[test]
+fn the_cause_of_a_rollback_is_the_kind_that_is_farthest_above_its_limit() {
+    let pool = |[error_count, retry_count, client_error_count, redirect_count]: [u64; 4]| {
+        PoolMeasurement {
+            request_count: 100,
+            error_count,
+            retry_count,
+            client_error_count,
+            redirect_count,
+            average_us: 0,
+        }
+    };
+    for (canary, expected) in [
+        ([3, 0, 8, 50], Excess::Errors),
+        ([1, 30, 0, 40], Excess::Retries),
+        ([0, 0, 30, 40], Excess::ClientErrors),
+        ([0, 0, 0, 100], Excess::Redirects),
+    ] {
+        assert_eq!(pool(canary).excess_over(&pool([0, 0, 0, 40])), expected);
+    }
+}

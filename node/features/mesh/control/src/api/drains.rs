@@ -31,15 +31,18 @@ pub(super) async fn revoke(call: &Call) -> Answer {
         workload: it.name.clone(),
     };
     let response = change(call, revocation(workload)).await?;
-    let registry = &snapshot.state.mesh;
-    let own = registry.find(&workload.service, &workload.name);
     // Whoever controls the machine may have kept its earlier keys.
-    for earlier in own.map(|(id, it)| registry.predecessors(id, it)).unwrap_or_default() {
+    for earlier in predecessors(&snapshot.state, workload) {
         crate::runtime::propose(&call.app.store, revocation(earlier)).await?;
     }
     check_owners(&call.app, workload).await?;
     check_successor(&snapshot.state, workload)?;
     Ok(response)
+}
+
+fn predecessors<'a>(state: &'a State, workload: &Workload) -> Vec<&'a Workload> {
+    let own = state.mesh.find(&workload.service, &workload.name);
+    own.map(|(id, it)| state.mesh.predecessors(id, it)).unwrap_or_default()
 }
 
 /// Fails if `workload` has stopped, and its machine probably runs another one, which the operator may have meant.
@@ -96,6 +99,17 @@ pub(super) async fn set_drained(call: &Call, drained: bool) -> Answer {
         return Err(failure);
     }
     drop(draining);
+    // A machine that returns to a snapshot starts with one of its earlier entries.
+    for earlier in
+        predecessors(&snapshot.state, workload).into_iter().filter(|it| it.drained != drained)
+    {
+        let (service, workload) = (earlier.service.clone(), earlier.name.clone());
+        crate::runtime::propose(
+            &call.app.store,
+            MeshChange::SetDrained { service, workload, drained },
+        )
+        .await?;
+    }
     if !drained {
         wait_for_checks(&call.app, workload).await;
     }

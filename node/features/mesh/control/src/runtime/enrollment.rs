@@ -119,11 +119,10 @@ pub(super) async fn readmit(
     let is_entitled = !state.mesh.workloads.contains_key(&id)
         && state.mesh.restored.is_some_and(|it| identity.not_before_s < it.at_s)
         && identity.not_after_s > since_epoch().as_secs();
-    let service =
-        service.filter(|it| is_entitled && !state.mesh.is_revoked_since_restore(&it.name, &name));
-    let Some(service) = service.map(|it| &it.name) else { return Ok(()) };
+    let Some(service) = service.filter(|_| is_entitled).map(|it| &it.name) else { return Ok(()) };
     retire_predecessor(server, state, (service, &name), peer).await?;
-    let drained = state.mesh.was_drained(service, &name, peer.ip().to_canonical());
+    let is_revoked = state.mesh.is_revoked_since_restore(service, &name);
+    let drained = is_revoked || state.mesh.was_drained(service, &name, peer.ip().to_canonical());
     // The history shows the name in the command.
     let name = server.store.snapshot().state.mesh.granted_name(service, &name, &id);
     let change = MeshChange::Enroll {
@@ -137,6 +136,11 @@ pub(super) async fn readmit(
         super::propose(&server.store, change).await.map_err(unavailable)?
     {
         tracing::info!(target: "audit", service, workload = name, source = %peer.ip(), "workload readmitted after a restore");
+        // Only an entry makes the other sidecars refuse its certificate.
+        if is_revoked {
+            let change = MeshChange::Revoke { service: service.clone(), workload: name };
+            super::propose(&server.store, change).await.map_err(unavailable)?;
+        }
     }
     Ok(())
 }

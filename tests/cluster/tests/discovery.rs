@@ -487,3 +487,29 @@ async fn a_connection_that_opens_after_its_instance_has_left_gets_no_request() -
         read = tokio::time::timeout(LIMIT, client.read_u8()) => Ok(read?.map(drop)?),
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Consul; run `cargo xtask discovery`"]
+async fn the_last_instances_of_a_pool_that_a_rollout_has_replaced_can_leave() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let (pair, consul, origins) = with_consul(&lab).await?;
+    register(&consul, "next", "c", origins[2].http()).await?;
+    let services = json!([{ "source": "src", "service": "next" }]);
+    pair.cluster
+        .apply(&json!({ "pools": [{ "name": "next", "spec": { "services": services } }] }))
+        .await?;
+    pair.ctl("rollout start shop next --steps 50").await?;
+    let state = async || pair.cluster.client().rollout("shop").await.map(|it| it.state).ok();
+    wait_for("the first step", LIMIT, async || state().await == Some(RolloutState::Running))
+        .await?;
+    pair.ctl("rollout advance shop").await?;
+    let load = pair.load().await?;
+    for command in ["drain shop a", "drain shop b", "enable shop a", "enable shop b"] {
+        pair.ctl(&format!("member {command}")).await?;
+    }
+    pair.expect_members(&["a", "b"]).await?;
+    deregister(&consul, "a").await?;
+    deregister(&consul, "b").await?;
+    pair.expect_members(&[]).await?;
+    expect_no_loss(load).await
+}

@@ -40,6 +40,8 @@ pub(crate) struct Members {
     /// Whether another service of the pool, or the other pool of its rollout, has a healthy instance. None that fails its
     /// checks needs to be kept then.
     pub(crate) has_others: bool,
+    /// Whether a healthy pool has replaced this one, so that no instance needs to be kept at all.
+    pub(crate) is_replaced: bool,
     /// Whether the entry's tags were edited since the last update. The members that they no longer select then get no drain
     /// time, so that the edit can be judged, and undone, by its effect on clients.
     pub(crate) is_edited: bool,
@@ -77,7 +79,7 @@ impl Members {
             listing.is_complete && instance.is_none_or(|it| it.has_released(member.address))
         };
         self.is_empty = found.is_empty();
-        if found.iter().all(|it| self.held.contains(&it.instance)) {
+        if !self.is_replaced && found.iter().all(|it| self.held.contains(&it.instance)) {
             // When something that all instances depend on fails, their checks fail one after another.
             let drain_time = Duration::from_secs(service.drain_s.into());
             let recent = self.leaving.iter().filter(|(it, until)| {

@@ -10,7 +10,8 @@ use std::time::Instant;
 use ballast_balance::{DiscoveredMap, PoolDiscovered};
 use ballast_clock::now_ms;
 use ballast_model::discovery::{AVAILABLE_MAX_COUNT, DiscoveryStatus};
-use ballast_model::{Config, Message, PoolService, Protocol, Snapshot};
+use ballast_model::spec::site::rollout::RolloutState;
+use ballast_model::{Config, Kind, Message, PoolService, Protocol, Snapshot};
 use ballast_raft_store::ClusterKey;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::AbortHandle;
@@ -52,8 +53,10 @@ struct Entry {
     is_borrowed: bool,
     /// The instances that an operator has taken out of service.
     held: BTreeSet<String>,
-    /// The other pool of an active rollout, which takes the clients if this one has no member.
+    /// The other pool of a rollout, which takes the clients if this one has no member.
     substitute: Option<String>,
+    /// Whether a promoted rollout has replaced the pool, and nothing else uses it.
+    is_replaced: bool,
     is_udp: bool,
     is_new: bool,
 }
@@ -199,8 +202,9 @@ impl Task {
                 [(&it.stable_pool, &it.settings.pool), (&it.settings.pool, &it.stable_pool)]
             })
             .collect();
+        let replaced = replaced_pools(config);
         for pool in config.pools.iter() {
-            let substitute = substitutes.get(&pool.name).copied();
+            let substitute = substitutes.get(&pool.name).or(replaced.get(&pool.name)).copied();
             for service in &pool.spec.services {
                 let Some(source) = sources.get(&service.source) else { continue };
                 let (key, feed) = (
@@ -249,6 +253,7 @@ impl Task {
                         is_borrowed,
                         held,
                         substitute: substitute.cloned(),
+                        is_replaced: replaced.contains_key(&pool.name),
                         is_udp,
                         is_new: true,
                     },
@@ -298,8 +303,10 @@ impl Task {
             members.is_udp = entry.is_udp;
             let of_pool = &healthy[healthy.partition_point(|it| it.0 < key.0)..];
             let is_healthy = |pool: &String| healthy.binary_search_by(|it| it.0.cmp(pool)).is_ok();
-            members.has_others = of_pool.iter().take(2).any(|it| it.0 == key.0 && it != key)
-                || entry.substitute.as_ref().is_some_and(is_healthy);
+            let has_substitute = entry.substitute.as_ref().is_some_and(is_healthy);
+            members.has_others =
+                has_substitute || of_pool.iter().take(2).any(|it| it.0 == key.0 && it != key);
+            members.is_replaced = has_substitute && entry.is_replaced;
             let listing = result.as_deref().ok();
             if let Some(listing) = listing
                 && (std::mem::take(&mut entry.is_new) || *is_changed)
@@ -451,4 +458,27 @@ fn inherit(published: &DiscoveredMap, pool: &str, service: &PoolService) -> Opti
         published.get(pool).into_iter().chain(published.values()).find_map(|it| it.get(&key))?;
     let present = found.iter().filter(|it| !it.is_leaving);
     Some(Members::remembered(present.take(service.instance_max_count as usize).cloned().collect()))
+}
+
+/// The pools that only promoted rollouts still refer to, each with the pool that has replaced it.
+fn replaced_pools(config: &Config) -> BTreeMap<&String, &String> {
+    let rollouts = config.sites.iter().filter_map(|it| it.spec.rollout.as_deref());
+    let promoted = rollouts.filter(|it| it.state == RolloutState::Promoted);
+    let mut pools: BTreeMap<_, _> =
+        promoted.map(|it| (&it.stable_pool, &it.settings.pool)).collect();
+    if !pools.is_empty() {
+        config.visit_references(|kind, name, reference| {
+            let rollout = config
+                .sites
+                .get(name)
+                .filter(|_| kind == Kind::Site)
+                .and_then(|it| it.spec.rollout.as_ref());
+            let is_replaced = reference.pointer.ends_with("/stable_pool")
+                && rollout.is_some_and(|it| !it.state.is_active());
+            if reference.target.kind == Kind::Pool && !is_replaced {
+                pools.remove(&reference.target.name);
+            }
+        });
+    }
+    pools
 }

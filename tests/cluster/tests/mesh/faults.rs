@@ -2,10 +2,11 @@
 
 use anyhow::{Result, ensure};
 use ballast_model::mesh::WorkloadState;
+use ballast_test_support::wait::wait_for_some;
 use ballast_test_support::{Cluster, Lab, Origin, Sidecar, process, wait_for};
 use serde_json::json;
 
-use super::upgrade::Database;
+use super::upgrade::{Database, Queries, Session};
 use super::{LIMIT, Ports, Shop, connect_to_db, declaration, status_of, wait_for_close};
 
 async fn wait_for_reason(cluster: &Cluster, workload: &str, reason: &str) -> Result<()> {
@@ -223,4 +224,26 @@ async fn another_host_name_means_a_copy_only_at_another_address() -> Result<()> 
     ensure!(!renamed.log().contains("enrolling again"), "{}", renamed.log());
     ensure!(cluster.client().mesh_status().await?.workloads.len() == 2);
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_last_workload_serves_and_drains_after_a_restart_without_the_cluster() -> Result<()> {
+    let mut db = Database::start().await?;
+    let stored = db.sidecar.host().dir()?.join("sidecar/configuration.json");
+    let knows = async || {
+        std::fs::read_to_string(&stored).is_ok_and(|it| it.contains(r#""last_in":["db"]"#))
+    };
+    wait_for("it to learn that it is the last", LIMIT, knows).await?;
+    db.sidecar.process()?.kill()?;
+    db.sidecar.wait_for_state(&db.cluster, WorkloadState::Offline).await?;
+    let closed = db.sidecar.host().socket(db.sidecar.host().free_port()?);
+    db.sidecar.set_server(closed);
+    db.sidecar.resume()?;
+    let open = async || Session::open(db.address).await.ok();
+    let mut pooled = wait_for_some("it to be a member again", LIMIT, open).await?;
+
+    db.sidecar.signal(rustix::process::Signal::TERM)?;
+    wait_for("the sidecar to drain", LIMIT, async || db.sidecar.log().contains("stopping")).await?;
+    Queries::start(db.address).finish(200).await?;
+    pooled.query().await
 }

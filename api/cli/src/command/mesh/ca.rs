@@ -67,9 +67,11 @@ impl Ca {
                 for workload in rotation.iter().flat_map(|it| &it.stopped_workloads) {
                     note(&format!("revoked {}; it needs a new token", safe(workload)));
                 }
-                note(
-                    "note: take a new backup; sidecars do not trust the CA in a backup from before the rotation",
-                );
+                if rotation.is_some() {
+                    note(
+                        "note: take a new backup; an earlier one would bring back the old CA in a new cluster",
+                    );
+                }
             }
             Self::Cancel => {
                 let was_rotating = client.mesh_status().await?.ca_rotation.is_some();

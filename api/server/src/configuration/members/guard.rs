@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use ballast_model::limits::POOL_MEMBER_MAX_COUNT;
 use ballast_model::spec::pool::discovered::split_name;
+use ballast_model::spec::site::rollout::RolloutState;
 use ballast_model::status::{Health, MemberStatus, NodeReport};
 use ballast_model::{
     Action, AdminState, Config, Kind, MemberSpec, NodeRole, PoolSpec, Reference, Resource, Spec,
@@ -244,7 +245,14 @@ fn servers_of(config: &Config, pool: &str) -> Vec<String> {
     });
     let sites = config.sites.iter().filter(|site| {
         let idle = site.spec.routes.iter().map(|it| idle_count(&it.action));
-        site.spec.is_serving() && count(site.spec.references()) > idle.sum()
+        // The pool that a promoted rollout has replaced gets no new clients either.
+        let replaced = site
+            .spec
+            .rollout
+            .iter()
+            .filter(|it| it.state == RolloutState::Promoted && it.stable_pool == pool);
+        site.spec.is_serving()
+            && count(site.spec.references()) > idle.sum::<usize>() + replaced.count()
     });
     let sites = sites.map(|site| ballast_model::spec::site::key(&site.name));
     servers.map(|server| server.name.clone()).chain(sites).collect()

@@ -284,6 +284,7 @@ impl Session<'_> {
             }
             FromNode::Registered(state) => _ = self.sidecar.registered.send_replace(Some(state)),
             FromNode::Heartbeat { has_quorum, index, last_in, must_recheck } => {
+                self.pending.last_in.clone_from(&last_in);
                 self.sidecar.last_in.replace(last_in);
                 self.renew_if_due().await?;
                 if !self.is_behind {

@@ -44,6 +44,9 @@ pub(super) struct Received {
     /// Those of them that it knew before the cluster was restored. The backup may lack them.
     #[serde(default)]
     pub(super) revoked_earlier: Vec<String>,
+    /// The pools in which no other workload takes calls.
+    #[serde(default)]
+    pub(super) last_in: BTreeSet<String>,
     /// Why a later configuration could not be decoded.
     #[serde(skip)]
     pub(super) error: Option<String>,

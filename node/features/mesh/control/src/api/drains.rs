@@ -48,7 +48,17 @@ fn predecessors<'a>(state: &'a State, workload: &Workload) -> Vec<&'a Workload> 
 /// Fails if `workload` has stopped, and its machine probably runs another one, which the operator may have meant.
 fn check_successor(state: &State, workload: &Workload) -> Answer<()> {
     let own = state.mesh.find(&workload.service, &workload.name);
-    let Some(other) = own.and_then(|(id, it)| state.mesh.namesake(id, it)) else { return Ok(()) };
+    // For some seconds after a machine has enrolled again, its former entry may still count as running.
+    let heir = state.mesh.workloads.values().map(|it| &**it).find(|it| {
+        it.service == workload.service
+            && it.state().is_running()
+            && it.enrolled_at_ms > workload.enrolled_at_ms
+            && it.registration.address.is_some_and(|it| workload.registration.address == Some(it))
+    });
+    let namesake = own.and_then(|(id, it)| state.mesh.namesake(id, it));
+    let Some(other) = namesake.or(heir.filter(|_| workload.state().is_running())) else {
+        return Ok(());
+    };
     let detail = message!(
         "mesh.workload_replaced",
         "the change is stored, but {name} had already stopped; its machine may now run {other}, so also run the command for {other} if you meant that machine",

@@ -1,4 +1,4 @@
-//! On the leader: takes workloads out of their pools whose sidecars have died, and removes old ones from the registry.
+//! On the leader: takes workloads out of their pools while their sidecars are dead, and removes old ones from the registry.
 //!
 //! Invariant: a sidecar that has only lost its connection to the cluster stays a member. Otherwise a firewall in front
 //! of the control plane would empty every pool.
@@ -28,6 +28,10 @@ const PROBE_MAX_COUNT: usize = 256;
 const RECONNECT_LIMIT: Duration = Duration::from_secs(10);
 /// After this long, unreachable workloads leave their pool as long as any other is left.
 const PARTITION_LIMIT: Duration = Duration::from_secs(600);
+/// How long the port of a workload that has died must be open before it is a member again without having connected.
+const RETURN_TIME: Duration = Duration::from_secs(3);
+/// For how long after its death that port is tried, in ms.
+const RETURN_LIMIT_MS: u64 = 3_600_000;
 /// How long a workload that is cut off stays a member that is forced offline, in ms.
 const CUT_OFF_MEMBER_MS: u64 = 60_000;
 
@@ -50,6 +54,7 @@ pub(crate) async fn run(store: Store, traffic: Option<Arc<TrafficNode>>, stop: C
     let running = async {
         let mut snapshots = store.watch();
         let (mut silent_since, mut last_connected) = (BTreeMap::new(), BTreeMap::new());
+        let mut open_since = BTreeMap::new();
         while snapshots.wait_for(|it| !it.state.mesh.workloads.is_empty()).await.is_ok() {
             sleep(INTERVAL).await;
             let status = store.status();
@@ -67,6 +72,7 @@ pub(crate) async fn run(store: Store, traffic: Option<Arc<TrafficNode>>, stop: C
             // The last calls of a sidecar that has just stopped are reported late.
             let callers = callers.filter(|id| !last_connected.contains_key(*id));
             dead.extend(callers.filter_map(|id| running_unseen(&snapshot.state, id)));
+            dead.extend(returned(&snapshot.state, &reports, &mut open_since).await);
             let offline = (!dead.is_empty()).then_some(MeshChange::Register(dead));
             for change in offline.into_iter().chain(clean_up(&snapshot.state, now_ms())) {
                 if let Err(error) = super::propose(&store, change).await {
@@ -166,6 +172,44 @@ async fn dead(
             .then(|| (id.clone(), Registration { state, fault, ..stored.clone() }))
     });
     changed.collect()
+}
+
+/// The new registrations of workloads that have died, and whose sidecars run again without reaching the cluster. They return
+/// only to a pool that has no other member, because nothing is known of their health.
+async fn returned(
+    state: &State,
+    reports: &[NodeReport],
+    open_since: &mut BTreeMap<String, Instant>,
+) -> BTreeMap<String, Registration> {
+    let (connected, counts) = (connected(reports), member_counts(state, |_| false));
+    let running = state.mesh.workloads.values().filter(|it| it.state().is_running());
+    let occupied = reports.iter().flat_map(|it| &it.occupied).copied();
+    let taken: BTreeSet<_> =
+        running.filter_map(|it| it.registration.address).chain(occupied).collect();
+    let needed = state.mesh.workloads.iter().filter(|(id, it)| {
+        it.state() == WorkloadState::Offline
+            && it.registration.fault.is_some()
+            && it.registration.address.is_some_and(|it| !taken.contains(&it))
+            && now_ms() < it.since_ms + RETURN_LIMIT_MS
+            && !it.is_out_of_service()
+            && !connected.contains(*id)
+            && it.memberships(&state.config).any(|it| !counts.contains_key(it.pool))
+    });
+    let mut probes = Vec::new();
+    for (id, workload) in needed.take(PROBE_MAX_COUNT) {
+        probes.push(async move { (id, workload, probe(workload).await) });
+    }
+    let (before, mut returned) = (std::mem::take(open_since), BTreeMap::new());
+    for (id, workload, _) in join_all(probes).await.into_iter().filter(|it| it.2 == Probe::Open) {
+        let since = before.get(id).copied().unwrap_or_else(Instant::now);
+        open_since.insert(id.clone(), since);
+        if since.elapsed() >= RETURN_TIME {
+            let (state, fault) = (WorkloadState::Healthy, None);
+            returned
+                .insert(id.clone(), Registration { state, fault, ..workload.registration.clone() });
+        }
+    }
+    returned
 }
 
 /// By pool: the connected and the silent workloads that take its calls. A replica is no substitute for a primary.

@@ -183,7 +183,7 @@ async fn attend(
     status: SidecarStatus,
     seen: watch::Sender<Seen>,
 ) -> Result<()> {
-    channel.send(&FromSidecar::Status(status)).await?;
+    channel.send(&FromSidecar::Status(Box::new(status))).await?;
     let mut reports = tokio::time::interval(HEARTBEAT_INTERVAL);
     loop {
         // Cancel-safe: both branches only wait.

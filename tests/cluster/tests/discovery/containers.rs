@@ -40,6 +40,25 @@ async fn no_request_is_lost_when_podman_restarts_or_all_its_containers_are_repla
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Docker, Podman and root; run `cargo xtask discovery`"]
+async fn the_last_container_of_an_engine_leaves_when_it_is_removed() -> Result<()> {
+    let labs = [Lab::loopback()?, Lab::loopback()?];
+    let podman = Podman::start(&labs[0].host("podman", 40)?)?;
+    let pair = Pair::start(&labs[0], json!({ "type": "docker", "url": podman.url() })).await?;
+    podman.run_origin("a", &["--label=ballast.service=shop"]).await?;
+    pair.expect_members(&["a"]).await?;
+    podman.run("rm --force --time=0 a").await?;
+    pair.expect_members(&[]).await?;
+
+    let docker = Docker::start(&labs[1].host("docker", 40)?).await?;
+    let pair = Pair::start(&labs[1], json!({ "type": "docker", "url": docker.url() })).await?;
+    docker.run_origin("one", "shop").await?;
+    pair.expect_members(&["one"]).await?;
+    docker.run("rm --force one").await?;
+    pair.expect_members(&[]).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs Docker and root; run `cargo xtask discovery`"]
 async fn containers_leave_when_docker_shuts_down_and_return_with_it() -> Result<()> {
     let lab = Lab::loopback()?;

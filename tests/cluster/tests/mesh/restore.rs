@@ -288,7 +288,10 @@ async fn sidecars_keep_a_revocation_that_the_backup_lacks() -> Result<()> {
     wait_for_status(&url, &[], "200").await?;
     let status = status_of(&revoked_url, &[]).await?;
     ensure!(status.starts_with('5'), "a revoked workload got the status {status}");
-    Ok(())
+    let names_it = |status: &ballast_model::status::ClusterStatus| {
+        status.problems.iter().any(|it| it.contains("web-2") && it.contains("revoke it again"))
+    };
+    shop.cluster.wait_for_status("the missing revocation", LIMIT, names_it).await.map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

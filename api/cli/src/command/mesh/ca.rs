@@ -178,7 +178,7 @@ fn render(status: &MeshStatus) -> String {
         if rotation.step == MeshCaStep::Switched {
             lines.extend([
                 String::new(),
-                "Take a new backup now. The old CA is trusted until you run: ballastctl mesh ca finish".to_owned(),
+                "Take a new backup now, and another after you have ended the old CA's trust with: ballastctl mesh ca finish".to_owned(),
             ]);
         }
     }

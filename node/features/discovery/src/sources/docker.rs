@@ -28,6 +28,8 @@ const LIST_INTERVAL: Duration = Duration::from_secs(5);
 const STOP_TIME: Duration = Duration::from_secs(120);
 /// SIGINT, SIGQUIT, SIGKILL, SIGTERM, and SIGWINCH, which stops Apache.
 const STOP_SIGNALS: [&str; 5] = ["2", "3", "9", "15", "28"];
+/// Docker's names for the exit and the removal of a container, and Podman's.
+const END_EVENTS: [&str; 4] = ["die", "destroy", "died", "remove"];
 const STOPPING_MAX_COUNT: usize = 4_096;
 const EVENT_MAX_BYTES: usize = 1 << 20;
 
@@ -37,6 +39,8 @@ struct Events {
     changed: Notify,
     /// When each container was asked to stop, by its ID. Docker lists it as running until it has exited.
     stopping: Mutex<BTreeMap<String, Instant>>,
+    /// The IDs of the containers that have exited or were removed.
+    ended: Mutex<BTreeSet<String>>,
 }
 
 pub(super) async fn watch(
@@ -62,9 +66,13 @@ pub(super) async fn watch(
         );
         loop {
             let result = list(endpoint, source, &events, &mut names).await;
-            let mut stopped = BTreeSet::new();
+            // An empty list removes no member, so only the events show that the engine's last container has gone.
+            let mut stopped = events.ended_of(&names);
             if let Ok(listing) = &result {
                 kept = Kept::of(listing);
+                if listing.is_complete {
+                    stopped.clear();
+                }
             } else {
                 stopped.extend(kept.probe().await);
                 stopped.extend(events.stopping_of(&names));
@@ -84,7 +92,7 @@ pub(super) async fn watch(
     }
 }
 
-/// If it succeeds, `names` gets the instance name of each container, by its ID.
+/// If it finds any, `names` gets the instance name of each container, by its ID.
 async fn list(
     endpoint: &Endpoint,
     source: &Resource<DiscoverySourceSpec>,
@@ -114,7 +122,9 @@ async fn list(
             is_fit,
         );
     }
-    *names = all.iter().map(|it| (it.id.clone(), it.instance_name())).collect();
+    if listing.is_complete {
+        *names = all.iter().map(|it| (it.id.clone(), it.instance_name())).collect();
+    }
     Ok(listing)
 }
 
@@ -149,12 +159,25 @@ impl Events {
         stopping.keys().filter_map(|id| names.get(id)).cloned().collect()
     }
 
+    /// Those of `names` whose containers have ended. It forgets all others.
+    fn ended_of(&self, names: &BTreeMap<String, String>) -> BTreeSet<String> {
+        let mut ended = self.ended.lock().unwrap_or_else(PoisonError::into_inner);
+        ended.retain(|id| names.contains_key(id));
+        ended.iter().filter_map(|id| names.get(id)).cloned().collect()
+    }
+
     fn note(&self, event: &Value) {
         let (action, actor) = (event["Action"].as_str().unwrap_or_default(), &event["Actor"]);
         let id: String = actor["ID"].as_str().unwrap_or_default().chars().take(64).collect();
         let is_stop =
             actor["Attributes"]["signal"].as_str().is_some_and(|it| STOP_SIGNALS.contains(&it));
         let mut stopping = self.stopping.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut ended = self.ended.lock().unwrap_or_else(PoisonError::into_inner);
+        if action == "start" {
+            ended.remove(&id);
+        } else if END_EVENTS.contains(&action) && ended.len() < STOPPING_MAX_COUNT {
+            ended.insert(id.clone());
+        }
         match action {
             "kill" if is_stop && stopping.len() < STOPPING_MAX_COUNT => {
                 stopping.insert(id, Instant::now());

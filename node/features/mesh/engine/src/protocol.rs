@@ -42,7 +42,7 @@ pub enum FromSidecar {
     /// Asks for a first certificate.
     Enroll(Enrollment),
     /// Starts a session, or reports a change.
-    Status(SidecarStatus),
+    Status(Box<SidecarStatus>),
     /// Asks for the next certificate, with a signing request in PEM.
     Renew(String),
     /// Reports calls.
@@ -98,6 +98,8 @@ pub struct SidecarStatus {
     pub health_reason: Option<String>,
     /// The workloads that it has ejected, each as its pool and name.
     pub ejected: Vec<(String, String)>,
+    /// The IDs of the workloads that it refuses because they were revoked before the cluster was restored.
+    pub revoked_earlier: Vec<String>,
     /// The calls in flight to its application. The node takes this from the traffic reports.
     pub in_flight_count: Option<u64>,
     /// What it cannot apply.

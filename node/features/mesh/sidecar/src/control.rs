@@ -259,7 +259,7 @@ impl Session<'_> {
         if self.sidecar.stored.borrow().is_some() {
             status.state = status.state.filter(|it| *it == WorkloadState::Offline);
         }
-        self.channel.send(&FromSidecar::Status(status)).await
+        self.channel.send(&FromSidecar::Status(Box::new(status))).await
     }
 
     async fn handle(&mut self, message: FromNode, server: SocketAddr) -> Result<()> {

@@ -301,6 +301,7 @@ impl Proxy {
             state: offline.or(status.state),
             ca_generation: sidecar.credentials.ca_generation(),
             ejected: ejected.map(|it| (it.pool, it.member)).collect(),
+            revoked_earlier: received.revoked_earlier.clone(),
             // A stopping data plane refuses every configuration.
             error: received
                 .error

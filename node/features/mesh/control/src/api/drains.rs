@@ -140,15 +140,18 @@ async fn wait_for_checks(app: &App, workload: &Workload) {
 }
 
 /// Fails if no other workload would take the calls of one of its pools. A standby does not count while it is reported as
-/// unhealthy.
+/// unhealthy, and neither does a workload that callers refuse.
 async fn check_substitutes(app: &App, state: &State, workload: &Workload) -> Answer<()> {
     let others = state.mesh.workloads.iter().filter(|(_, it)| {
         it.service == workload.service && it.name != workload.name && takes_calls(it)
     });
     let mut others: Vec<_> = others.collect();
-    if others.iter().any(|(_, it)| it.registration.standby) {
+    let is_restored = state.mesh.restored.is_some_and(|it| now_ms() / 1_000 < it.until_s);
+    if is_restored || others.iter().any(|(_, it)| it.registration.standby) {
         let reports = status::reports(app, &state.config, |_| false).await;
         let sidecars = || reports.iter().flat_map(|it| &it.1).flat_map(|it| &it.sidecars);
+        let refused = workloads::revoked_earlier(&reports);
+        others.retain(|(id, _)| !refused.contains(id));
         others.retain(|(id, other)| {
             !other.registration.standby
                 || sidecars().all(|it| it.0 != **id || it.1.health_reason.is_none())

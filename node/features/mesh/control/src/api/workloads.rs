@@ -17,6 +17,8 @@ const POD_LISTED_MS: u64 = 60_000;
 const LEFT: &str = "its sidecar is stopping, or `ballastd sidecar-drain` has run; it returns when the sidecar restarts";
 const UNVERIFIED: &str =
     "it is enabled, and gets calls once its sidecar has reported new health checks that pass";
+const REVOKED_EARLIER: &str =
+    "sidecars refuse it, because it was revoked after the backup was taken; revoke it again";
 const WAITING: &str =
     "it passes its health checks, but cannot join its pool until the cluster has a quorum";
 
@@ -37,6 +39,7 @@ pub(super) fn statuses(
             }
         }
     }
+    let refused = revoked_earlier(reports);
     let standbys = state.mesh.workloads.values().filter(|it| it.registration.standby);
     let with_standby: BTreeSet<_> = standbys
         .filter(|it| it.state() == WorkloadState::Healthy)
@@ -89,8 +92,9 @@ pub(super) fn statuses(
             let expires_s = sidecar.map_or(stored_s, |(.., expires_s)| *expires_s);
             let is_unverified = registration.is_unverified && workload.state().is_running();
             let has_left = own.is_some_and(|it| it.state == Some(WorkloadState::Offline));
-            let trouble = fault
-                .map(describe)
+            let is_refused = workload.state().is_running() && refused.contains(id);
+            let trouble = (is_refused.then(|| REVOKED_EARLIER.to_owned()))
+                .or_else(|| fault.map(describe))
                 .or_else(|| has_left.then(|| LEFT.to_owned()))
                 .or_else(|| own?.health_reason.clone())
                 .or(ejected)
@@ -108,7 +112,7 @@ pub(super) fn statuses(
                 pool: registration.pool.clone().filter(is_passing),
                 address: registration.address,
                 state: match workload.state() {
-                    WorkloadState::Healthy if is_failing => WorkloadState::Unhealthy,
+                    WorkloadState::Healthy if is_failing || is_refused => WorkloadState::Unhealthy,
                     WorkloadState::Healthy if has_left && !has_quorum => WorkloadState::Offline,
                     other => other,
                 },
@@ -149,6 +153,12 @@ pub(super) fn statuses(
     let mut workloads: Vec<_> = workloads.chain(unknown).collect();
     workloads.sort_by(|a, b| (&a.service, &a.name).cmp(&(&b.service, &b.name)));
     workloads
+}
+
+/// The IDs that sidecars still refuse after a restore. Only an operator may revoke them, because a sidecar could lie.
+pub(super) fn revoked_earlier<'a>(reports: &'a Reports<'_>) -> BTreeSet<&'a String> {
+    let sidecars = reports.iter().flat_map(|it| &it.1).flat_map(|it| &it.sidecars);
+    sidecars.flat_map(|it| &it.1.revoked_earlier).collect()
 }
 
 /// The workloads that nodes have seen, and that are still not in the registry.

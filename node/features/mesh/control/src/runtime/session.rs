@@ -24,6 +24,8 @@ use tokio_util::sync::CancellationToken;
 use super::listener::Server;
 use super::{Connected, enrollment};
 
+/// Most revocations from before a restore that a sidecar can report.
+const REVOKED_MAX_COUNT: usize = 256;
 /// How long a new session waits to learn whether this node's configuration is the latest.
 const BARRIER_LIMIT: Duration = Duration::from_secs(2);
 /// Shortest time between two status changes or renewals of one sidecar, which bounds its Raft writes and signatures.
@@ -94,7 +96,7 @@ pub(super) async fn serve(
     let connected = Connected {
         service: service.clone(),
         session: number,
-        status: bounded(status),
+        status: bounded(*status),
         certificate_expires_s: identity.not_after_s,
         source,
         port,
@@ -218,7 +220,7 @@ impl Session<'_> {
             FromSidecar::Status(status) => {
                 self.update(|connected| {
                     let in_flight_count = connected.status.in_flight_count;
-                    connected.status = SidecarStatus { in_flight_count, ..bounded(status) };
+                    connected.status = SidecarStatus { in_flight_count, ..bounded(*status) };
                 });
                 mesh.status_changed.notify_one();
             }
@@ -344,6 +346,12 @@ fn bounded(status: SidecarStatus) -> SidecarStatus {
             .into_iter()
             .take(EJECTED_MAX_COUNT)
             .map(|(pool, name)| (text(pool), text(name)))
+            .collect(),
+        revoked_earlier: status
+            .revoked_earlier
+            .into_iter()
+            .take(REVOKED_MAX_COUNT)
+            .map(text)
             .collect(),
         in_flight_count: None,
         error: status.error.map(text),

@@ -247,3 +247,18 @@ async fn the_last_workload_serves_and_drains_after_a_restart_without_the_cluster
     Queries::start(db.address).finish(200).await?;
     pooled.query().await
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_workload_that_callers_cannot_reach_is_no_substitute_in_a_drain() -> Result<()> {
+    let shop = Shop::on_one_node().await?;
+    let origin = Origin::start(&shop.lab.host("db-2", 27)?).await?;
+    let closed = origin.host().socket(origin.host().free_port()?);
+    let other = Sidecar::prepare(&shop.cluster, origin.host(), "db", Some(origin.tcp())).await?;
+    let mut other = other.with(&[], &[&format!("--advertise={closed}")]);
+    other.resume()?;
+    other.wait_for_state(&shop.cluster, WorkloadState::Healthy).await?;
+    let client = shop.cluster.client();
+    let refused = client.drain_workload("db", "db-1", false).await;
+    ensure!(refused.is_err_and(|it| it.to_string().contains("last healthy workload")));
+    Ok(client.drain_workload("db", "db-2", false).await?)
+}

@@ -5,6 +5,7 @@ mod drains;
 pub(crate) mod explain;
 mod problems;
 mod status;
+mod substitutes;
 mod workloads;
 
 use axum::http::{Method, StatusCode};

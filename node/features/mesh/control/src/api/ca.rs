@@ -107,7 +107,7 @@ async fn rotate(call: &Call) -> Answer {
     if current.authorities.is_rotating() {
         return Err(conflict(message!(
             "mesh.ca_rotating",
-            "a rotation is in progress; finish or cancel it first"
+            "a rotation is in progress; `ballastctl mesh ca status` shows its next step"
         )));
     }
     let (trust_domain, now_s) = (&current.mesh.spec.trust_domain, now_ms() / 1_000);

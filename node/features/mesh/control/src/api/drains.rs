@@ -14,7 +14,7 @@ use ballast_model::{State, message};
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
-use super::{change, service, status, takes_calls, workload, workloads};
+use super::{change, service, status, substitutes, takes_calls, workload, workloads};
 
 /// How long an enable waits for the workload's health checks.
 const CHECK_LIMIT: Duration = Duration::from_secs(10);
@@ -97,13 +97,13 @@ pub(super) async fn set_drained(call: &Call, drained: bool) -> Answer {
     };
     let is_guarded = drained && !call.flag("force")? && takes_calls(workload);
     if is_guarded {
-        check_substitutes(&call.app, &snapshot.state, workload).await?;
+        substitutes::check(&call.app, &snapshot.state, workload).await?;
     }
     let response = change(call, set(drained)).await?;
     // Another node may have drained the substitute meanwhile.
     if is_guarded
         && let Err(failure) =
-            check_substitutes(&call.app, &call.app.snapshot().state, workload).await
+            substitutes::check(&call.app, &call.app.snapshot().state, workload).await
     {
         crate::runtime::propose(&call.app.store, set(false)).await?;
         return Err(failure);
@@ -137,39 +137,6 @@ async fn wait_for_checks(app: &App, workload: &Workload) {
     });
     // The status says what it is still waiting for.
     let _late = timeout(CHECK_LIMIT, checked).await;
-}
-
-/// Fails if no other workload would take the calls of one of its pools. A standby does not count while it is reported as
-/// unhealthy, and neither does a workload that callers refuse.
-async fn check_substitutes(app: &App, state: &State, workload: &Workload) -> Answer<()> {
-    let others = state.mesh.workloads.iter().filter(|(_, it)| {
-        it.service == workload.service && it.name != workload.name && takes_calls(it)
-    });
-    let mut others: Vec<_> = others.collect();
-    let is_restored = state.mesh.restored.is_some_and(|it| now_ms() / 1_000 < it.until_s);
-    if is_restored || others.iter().any(|(_, it)| it.registration.standby) {
-        let reports = status::reports(app, &state.config, |_| false).await;
-        let sidecars = || reports.iter().flat_map(|it| &it.1).flat_map(|it| &it.sidecars);
-        let refused = workloads::revoked_earlier(&reports);
-        others.retain(|(id, _)| !refused.contains(id));
-        others.retain(|(id, other)| {
-            !other.registration.standby
-                || sidecars().all(|it| it.0 != **id || it.1.health_reason.is_none())
-        });
-    }
-    let is_served = |pool: &String| {
-        others.iter().any(|(_, it)| it.memberships(&state.config).any(|it| it.pool == pool))
-    };
-    let Some(last) = workload.memberships(&state.config).find(|it| !is_served(it.pool)) else {
-        return Ok(());
-    };
-    let detail = message!(
-        "mesh.last_workload",
-        "{name} is the last healthy workload in pool {pool}, so calls would fail; set force to drain it anyway",
-        name = workload.name,
-        pool = last.pool
-    );
-    Err(Failure::new(409, "not_able", "Last healthy workload", detail))
 }
 
 /// Fails if a node that sends requests to `workload` cannot know of a change to it.

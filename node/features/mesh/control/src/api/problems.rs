@@ -254,15 +254,23 @@ fn of_workloads(status: &MeshStatus) -> Vec<MeshProblem> {
             && (it.node.is_none() || status.services.iter().any(lacks_workloads))
             && it.since_ms + DEAD_LISTED_MS > now_ms()
     };
-    for workload in status.workloads.iter().filter(|it| it.state.is_running() || has_just_died(it))
+    let is_refused = |it: &WorkloadStatus| {
+        it.health_reason.as_deref() == Some(super::workloads::REVOKED_EARLIER)
+    };
+    for workload in status
+        .workloads
+        .iter()
+        .filter(|it| it.state.is_running() || has_just_died(it) || is_refused(it))
     {
         if workload.node.is_none()
             && workload.state.is_running()
             && workload.health_reason.is_none()
         {
             disconnected.entry(&workload.service).or_default().push(workload.name.clone());
-        } else if let Some(reason) =
-            workload.health_reason.clone().filter(|_| !workload.drained && !workload.has_other_role)
+        } else if let Some(reason) = workload
+            .health_reason
+            .clone()
+            .filter(|_| is_refused(workload) || !workload.drained && !workload.has_other_role)
         {
             unhealthy.push(MeshProblem::WorkloadUnhealthy {
                 service: workload.service.clone(),

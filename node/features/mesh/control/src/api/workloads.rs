@@ -17,8 +17,7 @@ const POD_LISTED_MS: u64 = 60_000;
 const LEFT: &str = "its sidecar is stopping, or `ballastd sidecar-drain` has run; it returns when the sidecar restarts";
 const UNVERIFIED: &str =
     "it is enabled, and gets calls once its sidecar has reported new health checks that pass";
-const REVOKED_EARLIER: &str =
-    "sidecars refuse it, because it was revoked after the backup was taken; revoke it again";
+pub(super) const REVOKED_EARLIER: &str = "it was revoked after the backup was taken, so sidecars refuse it, but sites and virtual servers do not; revoke it again";
 const WAITING: &str =
     "it passes its health checks, but cannot join its pool until the cluster has a quorum";
 
@@ -92,7 +91,7 @@ pub(super) fn statuses(
             let expires_s = sidecar.map_or(stored_s, |(.., expires_s)| *expires_s);
             let is_unverified = registration.is_unverified && workload.state().is_running();
             let has_left = own.is_some_and(|it| it.state == Some(WorkloadState::Offline));
-            let is_refused = workload.state().is_running() && refused.contains(id);
+            let is_refused = workload.state() != WorkloadState::Revoked && refused.contains(id);
             let trouble = (is_refused.then(|| REVOKED_EARLIER.to_owned()))
                 .or_else(|| fault.map(describe))
                 .or_else(|| has_left.then(|| LEFT.to_owned()))

@@ -496,3 +496,22 @@ async fn the_preview_of_a_restore_warns_of_a_return_to_an_empty_pool() -> Result
     ensure!(preview.contains("pool v1 has no members"), "{preview}");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_rollout_needs_an_outage_rule_to_test_both_pools() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let mut shop = Shop::start(Cluster::one_node(&lab).await?, |_| {}).await?;
+    let [old, new] = ["v1", "v2"].map(|pool| json!({ "pool_down": { "pool": pool } }));
+    for (when, starts) in [(old.clone(), false), (json!({ "all": [old, new] }), true)] {
+        let action = json!({ "redirect": { "status": 302, "host": "status.test" } });
+        shop.file["sites"][0]["spec"]["routes"] =
+            json!([{ "name": "outage", "when": when, "action": action }]);
+        shop.cluster.apply(&shop.file).await?;
+        let started = shop.roll_out().await;
+        ensure!(
+            started.is_ok() == starts && (starts || format!("{started:?}").contains("pool_down")),
+            "{started:?}"
+        );
+    }
+    Ok(())
+}

@@ -9,11 +9,11 @@ use ballast_api::context::route::{Access, Route};
 use ballast_api::peers::reports::reports;
 use ballast_clock::now_ms;
 use ballast_model::resource::Labels;
-use ballast_model::spec::policy::Action;
+use ballast_model::spec::policy::{Action, Condition};
 use ballast_model::spec::site::rollout::{Rollout, RolloutAction, RolloutSettings, RolloutState};
 use ballast_model::status::NodeStatus;
 use ballast_model::{
-    AnyDraft, AnyResource, Edit, EditAction, FieldErrors, Kind, Message, PoolService, Role,
+    AnyDraft, AnyResource, Config, Edit, EditAction, FieldErrors, Kind, Message, PoolService, Role,
     SiteSpec, State, message,
 };
 
@@ -143,6 +143,15 @@ async fn start(call: &Call) -> Answer {
             );
             errors.push("pool", "not_allowed", message);
         }
+        if let Some(pool) = stable_pool.as_ref().filter(|it| tests_only(&call.app.snapshot().state.config, site, [it, &settings.pool])) {
+            let message = message!(
+                "rollout.pool_down_rule",
+                "would replace pool {pool}, which a pool_down condition tests, so that rule would apply to all clients once the \
+                 old version stops; combine it with a pool_down for the new pool under `all`",
+                pool
+            );
+            errors.push("pool", "not_allowed", message);
+        }
         match stable_pool.filter(|_| errors.is_empty()) {
             Some(pool) => site.set_rollout(Rollout::new(settings.clone(), pool), now_ms()),
             None => return Err(Failure::invalid(errors)),
@@ -180,6 +189,25 @@ fn check_site_confirmed(call: &Call, seen: &State, route: Option<&str>) -> Answe
         "the rollout would end if change {change} were rolled back; confirm that change first",
         change = change.index
     )))
+}
+
+/// Whether a route of the site, or a rule that its virtual servers apply to it, has `pool_down` for the stable pool but not for
+/// the canary.
+fn tests_only(config: &Config, site: &SiteSpec, [stable, canary]: [&String; 2]) -> bool {
+    let policies = config.servers_of(site).flat_map(|it| &it.spec.site_policies);
+    let shared = policies.filter_map(|it| config.policies.get(it)).flat_map(|it| &it.spec.rules);
+    let own = site.routes.iter().filter(|it| it.enabled).flat_map(|it| &it.when);
+    let mut conditions = own.chain(shared.flat_map(|it| &it.when));
+    conditions.any(|it| tests(it, stable) && !tests(it, canary))
+}
+
+fn tests(condition: &Condition, pool: &String) -> bool {
+    match condition {
+        Condition::PoolDown(it) => it.pool == *pool,
+        Condition::All(all) | Condition::Any(all) => all.iter().any(|it| tests(it, pool)),
+        Condition::Not(it) => tests(it, pool),
+        _ => false,
+    }
 }
 
 /// The name and labels of a third pool through which clients could reach the canary's containers without the site's

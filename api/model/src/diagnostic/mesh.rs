@@ -71,8 +71,8 @@ diagnoses! {
         /// Sidecars reject the cluster, because they expect a CA that the mesh does not have. `fingerprint` has its first digits.
         OtherCa(Warning, "mesh_other_ca") { mesh: String, sources: Vec<String>, fingerprint: String }
         about Subject::new(Kind::Mesh, mesh);
-        says "the sidecars at {sources} reject mesh {mesh}, because they expect the CA {fingerprint}; give them a new token, or \
-              restore a backup that has that CA",
+        says "the sidecars at {sources} reject mesh {mesh}, because they expect the CA {fingerprint}; restore a backup that has that CA, or \
+              give them a new token unless you have revoked them; calls between sidecars of different CAs fail",
             sources = some_of(sources);
         /// A node cannot accept sidecars.
         NotListening(Warning, "mesh_not_listening") { mesh: String, node: String, error: String }

@@ -8,7 +8,7 @@ use crate::config::{AnyDraft, Config};
 use crate::message;
 use crate::spec::pool::services::PoolService;
 use crate::spec::pool::{MemberSpec, PoolSpec};
-use crate::spec::site::rollout::RolloutState;
+use crate::spec::site::rollout::{RolloutAction, RolloutState};
 
 /// The warning for `draft`, as it was submitted, if a promoted rollout overrides its pool, if it ends a rollout, or if it
 /// names a canary that was rejected.
@@ -32,8 +32,19 @@ pub fn rollout_warning(config: &Config, draft: &AnyDraft) -> Option<Warning> {
         );
         return Some(Warning::about("rollout_bypassed", Kind::Site, &draft.name, message));
     }
-    // A route that is renamed loses its promotion.
-    if (rollout.state.is_active() || rollout.state == RolloutState::Promoted && pool.is_none())
+    if let Some(route) = rollout.settings.route.as_ref().filter(|_| pool.is_none())
+        && RolloutAction::Abort.applies_to(rollout.state)
+    {
+        let message = message!(
+            "warning.rollout_route_removed",
+            "route {route} would be missing or have no single pool, which ends its rollout to pool {new}; if you are renaming \
+             it, the new route gets the pool that this change names",
+            route,
+            new = rollout.settings.pool
+        );
+        return Some(Warning::about("rollout_ended", Kind::Site, &draft.name, message));
+    }
+    if rollout.state.is_active()
         && draft.spec.rollout.is_none()
         && pool != Some(&rollout.stable_pool)
     {

@@ -20,6 +20,9 @@ pub const CONTROLLER: &str = "discovery";
 pub fn is_edited(name: &str, site: &site::SiteSpec) -> bool {
     let mut created = site::SiteSpec::new(site.domains.clone(), site.virtual_servers.clone());
     (created.pool, created.acme) = (name.to_owned(), site.acme.clone());
+    // A finished rollout has no effect of its own.
+    created.rollout =
+        site.rollout.clone().filter(|it| it.state == site::rollout::RolloutState::Finished);
     *site != created
 }
 

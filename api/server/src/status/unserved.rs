@@ -183,7 +183,10 @@ fn shortage(config: &Config, status: &NodeStatus, pool: &str, cause: OutageCause
         OutageCause::AllDisabled => {
             let members: Vec<_> = status.members.iter().filter(|it| it.pool == pool).collect();
             let states: BTreeSet<_> = members.iter().map(|member| withheld(member)).collect();
+            // The reason must not be blamed for a discovered member that an operator has drained.
+            let is_held = declared.is_some_and(|it| !it.spec.discovered_states.is_empty());
             let agent = members.iter().find_map(|member| member.agent.clone());
+            let agent = agent.filter(|_| !is_held || members.iter().all(|it| it.agent.is_some()));
             Shortage::PoolDisabled { pool, states: states.into_iter().collect(), agent }
         }
     }

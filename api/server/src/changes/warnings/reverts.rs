@@ -60,7 +60,7 @@ pub(crate) fn warnings(app: &App, [before, after]: [&Config; 2], plan: &Plan) ->
 /// A resource that gets the version that was recently rolled back, as when a scheduled job applies the same file again.
 fn rolled_back(app: &App, after: &Config, plan: &Plan) -> Option<Warning> {
     let snapshot = app.snapshot();
-    let undone = snapshot.state.cluster.undone.iter().rev();
+    let undone = snapshot.state.cluster.undone.iter();
     undone.filter(|it| should_report(it, now_ms())).find_map(|undone| {
         let history = app.store.read_history();
         let reverted = &history.record(undone.undone_index)?.changed;
@@ -78,7 +78,7 @@ fn rolled_back(app: &App, after: &Config, plan: &Plan) -> Option<Warning> {
         let ResourceRef { kind, name } = &plan.items.iter().find(is_repeated)?.resource;
         let message = message!(
             "plan.change_repeated",
-            "this repeats change {change}, which was rolled back; `ballastctl status` shows why",
+            "this repeats change {change}, which was rolled back",
             change = undone.index
         );
         Some(Warning::about("change_repeated", *kind, name, message))

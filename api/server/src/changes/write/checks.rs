@@ -83,7 +83,8 @@ fn check_first_pools(before: &State, after: &Config) -> Answer<()> {
             let detail = message!(
                 "mesh.first_pool_empty",
                 "calls to mesh service {service} would fail, because its new first pool {new} has no healthy workload; list that pool \
-                 after {old} and start a sidecar with --pool {new} first, or remove {old} from the service to rename it",
+                 after {old} and start a sidecar with --pool {new} first, or remove {old} from the service to rename it; \
+                 to take a change back, use a rollback",
                 service = service.name,
                 old,
                 new

@@ -465,3 +465,14 @@ fn an_automatic_rollback_does_not_publish_containers_without_a_warning() {
     pending::hold(&state, &parse(&claims), &mut plan);
     assert_eq!(plan.refusals[0].why.id(), Some("discovery.published_by_rollback"));
 }
+
+#[test]
+fn a_site_counts_as_edited_until_its_aborted_rollout_is_finished() {
+    use ballast_model::spec::site::rollout::{Rollout, RolloutSettings};
+
+    for (state, is_edited) in [(RolloutState::Aborted, true), (RolloutState::Finished, false)] {
+        let mut site = new_site("blog");
+        site.set_rollout(Rollout::new(RolloutSettings::new("next"), "blog").with_state(state), 1);
+        assert_eq!(super::is_edited("blog", &site), is_edited);
+    }
+}

@@ -170,7 +170,7 @@ test("a pool lists its workloads, which are drained and revoked on the mesh page
   await expect(page.getByRole("button", { name: /Add members|Disable web-1/ })).toHaveCount(0);
   await shot(page, "mesh-pool");
   await page.getByRole("link", { name: "View workloads and calls" }).click();
-  await expect(region(page, "Workloads").getByRole("rowheader")).toHaveText(["web / web-1"]);
+  await expect(region(page, "Workloads").getByRole("rowheader")).toHaveText([/^web \/ web-1\s*Sidecar \d+\.\d+\.\d+$/]);
 
   await page.getByRole("button", { name: "Drain web/web-1" }).click();
   await page.getByRole("dialog").getByRole("button", { name: "Drain anyway" }).click();

@@ -66,12 +66,13 @@ pub(super) async fn watch(
         );
         loop {
             let result = list(endpoint, source, &events, &mut names).await;
-            // An empty list removes no member, so only the events show that the engine's last container has gone.
-            let mut stopped = events.ended_of(&names);
+            let (mut stopped, ended) = (BTreeSet::new(), events.ended_of(&names));
             if let Ok(listing) = &result {
                 kept = Kept::of(listing);
-                if listing.is_complete {
-                    stopped.clear();
+                // An empty list removes no member, so only the events show that the engine's last container has gone.
+                // They count for nothing else, because a container may have started again during a gap in them.
+                if !listing.is_complete {
+                    stopped = ended;
                 }
             } else {
                 stopped.extend(kept.probe().await);

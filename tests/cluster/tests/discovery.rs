@@ -477,6 +477,11 @@ async fn a_connection_that_opens_after_its_instance_has_left_gets_no_request() -
     pair.cluster.wait_for_status("the request", LIMIT, |it| in_flight(it) == Some(1)).await?;
     register(&consul, "late", "c", origins[2].http()).await?;
     deregister(&consul, "gone").await?;
+    pair.expect_members(&["c"]).await?;
+    ensure!(in_flight(&pair.cluster.status().await?) == Some(1), "its request is still counted");
+    register(&consul, "other", "d", origins[3].http()).await?;
+    pair.file["pools"][0]["spec"]["services"][0]["service"] = "other".into();
+    pair.cluster.apply(&pair.file).await?;
     pair.cluster.wait_for_status("its removal", LIMIT, |it| in_flight(it).is_none()).await?;
 
     listener.accept().await?;

@@ -507,6 +507,13 @@ async fn a_rollout_needs_an_outage_rule_to_test_both_pools() -> Result<()> {
         shop.file["sites"][0]["spec"]["routes"] =
             json!([{ "name": "outage", "when": when, "action": action }]);
         shop.cluster.apply(&shop.file).await?;
+        let (mut moved, mut options) = (shop.file.clone(), ballast_client::ApplyOptions::default());
+        (moved["sites"][0]["spec"]["pool"], options.write.dry_run) = ("v2".into(), true);
+        let plan = shop.cluster.client().apply_with(&moved, &options).await?.value.plan;
+        ensure!(
+            plan.diagnostics.iter().any(|it| it.code == "pool_down_outdated") != starts,
+            "{plan:?}"
+        );
         let started = shop.roll_out().await;
         ensure!(
             started.is_ok() == starts && (starts || format!("{started:?}").contains("pool_down")),

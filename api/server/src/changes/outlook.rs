@@ -48,6 +48,7 @@ pub(crate) fn add_warnings(plan: &mut Plan, now: &Config, next: &Config, nodes: 
     plan.warn(unchecked(now, next));
     plan.warn(crate::changes::warnings::mesh::renamed_sites(now, next));
     plan.warn(crate::changes::warnings::snat::warnings(now, next));
+    plan.warn(crate::changes::warnings::outage_rules::warnings(now, next, plan));
     plan.warn(certificates(next, plan));
     plan.warn(revocation_lists(next, plan));
 }

@@ -20,6 +20,7 @@ pub mod listeners;
 mod locations;
 pub(crate) mod mesh;
 mod nodes;
+pub mod outage_rules;
 pub(crate) mod reverts;
 pub(crate) mod sites;
 pub(crate) mod snat;

@@ -49,15 +49,18 @@ pub(super) fn problems(config: &Config, nodes: &[NodeReport]) -> Vec<Diagnostic>
             None => Diagnostic::text_only(&member.reason),
         },
     });
-    down.chain(failing(&observers, |pool| used.contains(pool) || config.pools.get(pool).is_none()))
-        .chain(active_standbys(&observers))
-        .chain(unconfirmed_groups(config, nodes).filter(|_| !observers.is_empty()))
-        .map(Diagnostic::from)
-        .collect()
+    down.chain(failing(config, &observers, |pool| {
+        used.contains(pool) || config.pools.get(pool).is_none()
+    }))
+    .chain(active_standbys(&observers))
+    .chain(unconfirmed_groups(config, nodes).filter(|_| !observers.is_empty()))
+    .map(Diagnostic::from)
+    .collect()
 }
 
 /// Members that fail whatever is sent to them while no monitor says that they are down.
 fn failing(
+    config: &Config,
     observers: &[(&str, &NodeStatus)],
     is_used: impl Fn(&str) -> bool,
 ) -> impl Iterator<Item = ServingProblem> {
@@ -107,7 +110,12 @@ fn failing(
             pool: pool.to_owned(),
             member: member.to_owned(),
             failure_count,
-            is_monitored: health != Health::Unmonitored,
+            // The sidecars run the monitors of a mesh service's pool.
+            is_monitored: health != Health::Unmonitored
+                || config
+                    .mesh_service_of(pool)
+                    .and(config.pools.get(pool))
+                    .is_some_and(|it| !it.spec.monitors.is_empty()),
             nodes: if nodes.len() == observer_count { Vec::new() } else { nodes },
         }
     })

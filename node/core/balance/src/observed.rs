@@ -38,7 +38,7 @@ pub struct DiscoveredMember {
     pub weight: u16,
     /// Whether it has left the service, and gets no new sessions.
     pub is_leaving: bool,
-    /// Whether it is leaving because it stops or fails its checks, and so loses its sessions too. It stays only so that its
+    /// Whether it is leaving and has lost its sessions too, because it stops, fails its checks, or is past its drain time. It stays only so that its
     /// requests in flight are counted.
     pub is_failing: bool,
 }

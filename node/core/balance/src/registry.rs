@@ -30,8 +30,8 @@ mod renames;
 
 /// Why a discovered member is draining.
 const LEFT: &str = "in maintenance or deregistered at its source, or without a usable address";
-/// The same for one that is not ready.
-const FAILING: &str = "stopping, or failing its check at its source";
+/// The same for one that has lost its sessions too.
+const FAILING: &str = "past its drain time, stopping, or failing its check at its source";
 
 /// Every compiled pool, by name.
 pub type PoolMap = Arc<BTreeMap<String, Arc<Pool>>>;

@@ -158,6 +158,7 @@ impl Traffic {
         .context("cannot start the data plane threads")?;
         let discovery = Arc::new(ballastd_discovery::Watcher::start(
             keys.clone(),
+            plane.pools(),
             &config.state_dir,
             is_successor,
         ));

@@ -16,8 +16,10 @@ use serde::{Deserialize, Serialize};
 use crate::listing::{Condition, Instance, Listing};
 use crate::stored;
 
-/// How much longer a member that has left stays if an operator has taken it out of service. A drain waits for its requests.
+/// How much longer a member that has left stays if it has connections, or an operator has taken it out of service.
 const HELD_TIME: Duration = Duration::from_secs(3_600);
+/// How often those connections are counted.
+const BUSY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Instances whose checks fail within this time of the last one's are kept together with it.
 const COMMON_FAILURE_TIME: Duration = Duration::from_secs(15);
@@ -237,13 +239,25 @@ impl Members {
         found
     }
 
-    /// Removes the members whose drain has ended. Returns when the next one ends.
-    pub(crate) fn expire(&mut self, now: Instant) -> Option<Instant> {
-        let end = |(member, until): &(DiscoveredMember, Instant)| {
-            if self.held.contains(&member.instance) { *until + HELD_TIME } else { *until }
-        };
-        self.leaving.retain(|it| end(it) > now);
-        self.leaving.iter().map(end).min()
+    /// Removes the members whose drain has ended. One that `is_busy` loses its sessions but stays, so that its connections are
+    /// still counted and can be closed. Returns when to call this again.
+    pub(crate) fn expire(
+        &mut self,
+        now: Instant,
+        is_busy: impl Fn(&DiscoveredMember) -> bool,
+    ) -> Option<Instant> {
+        let mut next = None::<Instant>;
+        self.leaving.retain_mut(|(member, until)| {
+            let latest = *until + HELD_TIME;
+            let mut end = if self.held.contains(&member.instance) { latest } else { *until };
+            // A UDP session moves only when its member is removed.
+            if end <= now && !self.is_udp && is_busy(member) {
+                (member.is_failing, end) = (true, latest.min(now + BUSY_INTERVAL));
+            }
+            next = next.into_iter().chain((end > now).then_some(end)).min();
+            end > now
+        });
+        next
     }
 
     pub(crate) fn has_healthy(&self) -> bool {
@@ -349,8 +363,12 @@ mod tests {
         let (mut members, names) = after(&service, &[BOTH, &[("a2", 2, Ready)]]);
         assert_eq!(names, "a2 a1-");
         assert_eq!(after(&service, &[BOTH, &[("a1", 1, NotReady), ("a2", 2, Ready)]]).1, "a2 a1!");
-        let end = members.expire(Instant::now()).unwrap();
-        assert_eq!((members.expire(end), members.all().len()), (None, 1));
+        let end = members.expire(Instant::now(), |_| false).unwrap();
+        let mut busy = members.clone();
+        assert_eq!(busy.expire(end, |_| true), Some(end + BUSY_INTERVAL));
+        assert_eq!(self::names(&busy), "a2 a1!");
+        assert_eq!(busy.expire(end + HELD_TIME, |_| true), None);
+        assert_eq!((members.expire(end, |_| false), members.all().len()), (None, 1));
         assert_eq!(after(&service, &[BOTH, &[("a2", 2, Ready)], BOTH]).1, "a1 a2");
     }
 
@@ -408,7 +426,7 @@ mod tests {
         let (service, both) = (PoolService::new("s", "a"), [("a1", 1, Ready), ("a9", 9, Ready)]);
         assert_eq!(after(&service, &[&both, &[("a1", 1, NotReady), both[1]]]).1, "a9 a1");
         let (mut members, _) = after(&service, &[&both, &both[..1]]);
-        members.expire(Instant::now() + Duration::from_secs(600));
+        members.expire(Instant::now() + Duration::from_secs(600), |_| false);
         assert_eq!(members.all().len(), 2);
     }
 

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Instant;
 
-use ballast_balance::{DiscoveredMap, PoolDiscovered};
+use ballast_balance::{DiscoveredMap, PoolDiscovered, PoolMap};
 use ballast_clock::now_ms;
 use ballast_model::discovery::{AVAILABLE_MAX_COUNT, DiscoveryStatus};
 use ballast_model::spec::site::rollout::RolloutState;
@@ -63,6 +63,7 @@ struct Entry {
 
 struct Task {
     keys: ClusterKey,
+    pools: watch::Receiver<PoolMap>,
     wake: Arc<Notify>,
     feeds: BTreeMap<FeedKey, Feed>,
     /// By pool and [`PoolService::key`].
@@ -77,14 +78,20 @@ struct Task {
 impl Watcher {
     /// Starts with the members that are stored in `state_dir`. No source is queried before [`Watcher::apply`].
     /// `is_successor` says whether this process takes over from a running one, as in a reload.
-    pub fn start(keys: ClusterKey, state_dir: &Path, is_successor: bool) -> Self {
-        let (pools, removed) = stored::load(state_dir, is_successor);
+    pub fn start(
+        keys: ClusterKey,
+        pools: watch::Receiver<PoolMap>,
+        state_dir: &Path,
+        is_successor: bool,
+    ) -> Self {
+        let (discovered, removed) = stored::load(state_dir, is_successor);
         let (snapshot, snapshots) = watch::channel(Arc::default());
-        let (sender, members) = watch::channel(pools);
+        let (sender, members) = watch::channel(discovered);
         let (reporter, report) = watch::channel(Report::default());
         let (feeds, entries, wake, may_roll_back) = Default::default();
         let task = Task {
             keys,
+            pools,
             wake,
             feeds,
             entries,
@@ -328,7 +335,14 @@ impl Task {
         all.for_each(|it| it.add_occupants(&mut occupants));
         let all = self.entries.values_mut().flat_map(|it| &mut it.members);
         all.for_each(|it| it.note_aliases(&occupants, now));
-        self.entries.values_mut().filter_map(|it| it.members.as_mut()?.expire(now)).min()
+        let pools = Arc::clone(&self.pools.borrow());
+        let ends = self.entries.iter_mut().filter_map(|((pool, _), entry)| {
+            entry.members.as_mut()?.expire(now, |member| {
+                let mut all = pools.get(pool).into_iter().flat_map(|it| it.members());
+                all.any(|it| it.address == member.address && it.state.traffic.in_flight() > 0)
+            })
+        });
+        ends.min()
     }
 
     /// Gives the entries that are new or edited while their source fails what was last known of their service.

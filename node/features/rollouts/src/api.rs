@@ -3,17 +3,18 @@
 use axum::http::{Method, StatusCode};
 use ballast_api::base::failure::{self, Answer, Failure};
 use ballast_api::base::schema::{schema, schema_of};
+use ballast_api::changes::warnings::outage_rules::tests_only;
 use ballast_api::configuration::resources;
 use ballast_api::context::call::Call;
 use ballast_api::context::route::{Access, Route};
 use ballast_api::peers::reports::reports;
 use ballast_clock::now_ms;
 use ballast_model::resource::Labels;
-use ballast_model::spec::policy::{Action, Condition};
+use ballast_model::spec::policy::Action;
 use ballast_model::spec::site::rollout::{Rollout, RolloutAction, RolloutSettings, RolloutState};
 use ballast_model::status::NodeStatus;
 use ballast_model::{
-    AnyDraft, AnyResource, Config, Edit, EditAction, FieldErrors, Kind, Message, PoolService, Role,
+    AnyDraft, AnyResource, Edit, EditAction, FieldErrors, Kind, Message, PoolService, Role,
     SiteSpec, State, message,
 };
 
@@ -189,25 +190,6 @@ fn check_site_confirmed(call: &Call, seen: &State, route: Option<&str>) -> Answe
         "the rollout would end if change {change} were rolled back; confirm that change first",
         change = change.index
     )))
-}
-
-/// Whether a route of the site, or a rule that its virtual servers apply to it, has `pool_down` for the stable pool but not for
-/// the canary.
-fn tests_only(config: &Config, site: &SiteSpec, [stable, canary]: [&String; 2]) -> bool {
-    let policies = config.servers_of(site).flat_map(|it| &it.spec.site_policies);
-    let shared = policies.filter_map(|it| config.policies.get(it)).flat_map(|it| &it.spec.rules);
-    let own = site.routes.iter().filter(|it| it.enabled).flat_map(|it| &it.when);
-    let mut conditions = own.chain(shared.flat_map(|it| &it.when));
-    conditions.any(|it| tests(it, stable) && !tests(it, canary))
-}
-
-fn tests(condition: &Condition, pool: &String) -> bool {
-    match condition {
-        Condition::PoolDown(it) => it.pool == *pool,
-        Condition::All(all) | Condition::Any(all) => all.iter().any(|it| tests(it, pool)),
-        Condition::Not(it) => tests(it, pool),
-        _ => false,
-    }
 }
 
 /// The name and labels of a third pool through which clients could reach the canary's containers without the site's

@@ -1,7 +1,7 @@
 //! Rollouts: automatic canary releases.
 
+use ballast_model::Kind;
 use ballast_model::spec::site::rollout::{Rollout, RolloutAction, RolloutSettings};
-use ballast_model::{Kind, Resource, SiteSpec};
 use http::Method;
 use serde_json::Value;
 
@@ -32,7 +32,7 @@ impl Client {
         self.send(&request.options(options).json(settings)?).await?.written()
     }
 
-    /// Applies `action` to a site's rollout, and returns the site.
+    /// Applies `action` to a site's rollout, and returns the site as [`Self::start_rollout`] does.
     ///
     /// # Errors
     /// Fails if the action does not apply to the rollout's state (`not_able`), or the request fails.
@@ -41,7 +41,7 @@ impl Client {
         site: &str,
         action: RolloutAction,
         options: &WriteOptions,
-    ) -> Result<Written<Resource<SiteSpec>>, ClientError> {
+    ) -> Result<Written<Value>, ClientError> {
         let path = [Kind::Site.plural(), site, "rollout", action.as_str()];
         self.send(&Request::api(Method::POST, path).options(options)).await?.written()
     }

@@ -124,14 +124,23 @@ fn button(
         let (client, name) = (page.session.client(), page.name.get_value());
         busy.set(true);
         spawn_local(async move {
-            if let Err(error) = client.control_rollout(&name, action, &WriteOptions::new()).await {
-                toasts.bad(tr!("Could not change the rollout"), &explain_write(&error));
+            match client.control_rollout(&name, action, &WriteOptions::new()).await {
+                Ok(written) => show_warnings(toasts, &written.value),
+                Err(error) => {
+                    toasts.bad(tr!("Could not change the rollout"), &explain_write(&error))
+                }
             }
             busy.try_set(false);
             page.live.refresh();
         });
     };
     is_allowed.then(|| view! { <Button text busy press /> }.into_any())
+}
+
+/// Shows every warning in the response to a change of a rollout. There is no review dialog that lists them.
+fn show_warnings(toasts: Toasts, site: &Value) {
+    let warnings = site["warnings"].as_array().into_iter().flatten();
+    warnings.filter_map(Value::as_str).for_each(|it| toasts.warn(vec![it.to_owned()]));
 }
 
 fn progress(rollout: &Rollout) -> AnyView {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use ballast_client::Client;
+use ballast_model::SiteSpec;
 use ballast_model::spec::policy::StableBy;
 use ballast_model::spec::site::rollout::{
     self, Excess, PoolMeasurement, RolloutAction, RolloutSettings, RolloutState,
@@ -104,7 +105,8 @@ impl Rollout {
         };
         let written =
             context.client()?.control_rollout(&site, action, &write_options(wait)).await?;
-        let spec = &written.value.spec;
+        let spec: Option<SiteSpec> = serde_json::from_value(written.value["spec"].clone()).ok();
+        let spec = spec.unwrap_or_else(|| SiteSpec::new(Vec::new(), Vec::new()));
         let finished = spec.rollout.as_ref().filter(|_| action == RolloutAction::Finish);
         if let Some(rollout) = finished
             .filter(|it| spec.pool_of(it.settings.route.as_deref()) != Some(&it.stable_pool))
@@ -114,7 +116,10 @@ impl Rollout {
                 "note: if a file declares this site, name pool {new} there; applying it with {old} moves all traffic back"
             ));
         }
-        let state = written.value.spec.rollout.as_deref().map(summary).unwrap_or_default();
+        let mut state = spec.rollout.as_deref().map(summary).unwrap_or_default();
+        if let Some(pool) = finished.and_then(|it| spec.pool_of(it.settings.route.as_deref())) {
+            state = format!("{state}, and pool {} gets all traffic", safe(pool));
+        }
         print_written(context.output, &written, &format!("site {site}: {state}"))
     }
 }

@@ -20,9 +20,12 @@ pub const CONTROLLER: &str = "discovery";
 pub fn is_edited(name: &str, site: &site::SiteSpec) -> bool {
     let mut created = site::SiteSpec::new(site.domains.clone(), site.virtual_servers.clone());
     (created.pool, created.acme) = (name.to_owned(), site.acme.clone());
-    // A finished rollout has no effect of its own.
-    created.rollout =
-        site.rollout.clone().filter(|it| it.state == site::rollout::RolloutState::Finished);
+    // A finished rollout that did not move the site counts for nothing. After one back to its own pool, the site stays,
+    // because the containers of a rollout need no domains.
+    created.rollout = site
+        .rollout
+        .clone()
+        .filter(|it| it.state == site::rollout::RolloutState::Finished && it.settings.pool != name);
     *site != created
 }
 

@@ -323,10 +323,13 @@ fn bypass(
     let shared = site.map(|it| config.shared_guards(it)).unwrap_or_default();
     let is_protected =
         |pool: &str| guarded.iter().any(|it| it.pools.contains(pool) && it.exceeds(&shared));
-    // Nobody would see a warning if an automatic rollback published the canary.
+    // A rollback or an abort must not publish the canary. Nobody reads warnings at that moment.
     let is_canary = |pool: &str| {
         let mut rollouts = config.sites.iter().flat_map(|it| &it.spec.rollout);
-        rollouts.any(|it| it.settings.pool == pool && it.state == RolloutState::RolledBack)
+        rollouts.any(|it| {
+            it.settings.pool == pool
+                && matches!(it.state, RolloutState::RolledBack | RolloutState::Aborted)
+        })
     };
     let is_used = |pool: &str| {
         !config.referrers(&ResourceRef { kind: Kind::Pool, name: pool.to_owned() }).is_empty()

@@ -157,3 +157,59 @@ async fn the_last_workload_of_a_port_leaves_its_other_pools_and_serves_that_port
     ensure!(feed.sidecar.process()?.wait(LIMIT).await?.success());
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_redis_replica_serves_reads_without_its_primary() -> Result<()> {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+    let shop = Shop::on_one_node().await?;
+    let (host, local_port) =
+        (shop.lab.host("kv-2", 27)?, shop.cluster.nodes[0].host().free_port()?);
+    let (app, dead) = (host.socket(host.free_port()?), host.socket(host.free_port()?));
+    let mut server = std::process::Command::new("redis-server");
+    let options = format!(
+        "--bind {} --port {} --protected-mode no --replicaof {} {}",
+        app.ip(),
+        app.port(),
+        dead.ip(),
+        dead.port()
+    );
+    server.args(options.split(' ')).current_dir(host.dir()?);
+    let _server = ballast_test_support::process::Process::start(
+        "redis-server",
+        server,
+        &host.dir()?.join("redis.log"),
+    )?;
+    let named = |name: &str, spec: Value| json!({ "name": name, "spec": spec });
+    let read = json!({ "port_of": "kv", "protocol": "tcp", "pools": ["kv-read"], "allow": [{ "from": ["reader"] }] });
+    let file = json!({
+        "monitors": [
+            named("primary", json!({ "type": "redis", "redis": { "role": "primary" } })),
+            named("works", json!({ "type": "redis" })),
+        ],
+        "pools": [named("kv", json!({ "monitors": ["primary"] })), named("kv-read", json!({ "monitors": ["works"] }))],
+        "mesh_services": [
+            named("kv", json!({ "protocol": "tcp", "pools": ["kv"] })),
+            named("kv-read", read),
+            named("reader", json!({ "calls": [{ "service": "kv-read", "port": local_port }] })),
+        ],
+    });
+    shop.cluster.apply(&file).await?;
+    let sidecar = Sidecar::prepare(&shop.cluster, &host, "kv", Some(app)).await?;
+    let mut sidecar = sidecar.with(&[], &[&format!("--port=kv-read={app}")]);
+    sidecar.resume()?;
+    let caller =
+        Sidecar::start(&shop.cluster, &shop.lab.host("reader-1", 28)?, "reader", None).await?;
+    let ping = async || {
+        let mut stream = tokio::net::TcpStream::connect(caller.local(local_port)).await?;
+        stream.write_all(b"PING\r\n").await?;
+        stream.read_u8().await
+    };
+    wait_for("a response from the replica", LIMIT, async || {
+        ping().await.is_ok_and(|it| it == b'+')
+    })
+    .await?;
+    let is_reported =
+        |it: &ClusterStatus| it.problems.iter().any(|it| it.contains("disconnected replica"));
+    shop.cluster.wait_for_status("the lost primary", LIMIT, is_reported).await.map(drop)
+}

@@ -89,8 +89,7 @@ fn form(page: Page, open: RwSignal<bool>) -> AnyView {
             let started = client.start_rollout(&name, &settings, &WriteOptions::new()).await;
             busy.try_set(false);
             page.live.refresh();
-            let warnings = started.iter().flat_map(|it| it.value["warnings"].as_array()).flatten();
-            toasts.warn(warnings.filter_map(Value::as_str).map(str::to_owned).collect());
+            started.iter().for_each(|it| super::show_warnings(toasts, &it.value));
             problem.try_set(started.as_ref().err().map(explain_write));
             open.try_set(started.is_err());
             if started.is_err() {

@@ -451,8 +451,10 @@ fn an_automatic_rollback_does_not_publish_containers_without_a_warning() {
             .set_rollout(Rollout::new(RolloutSettings::new("next"), "pay").with_state(state), 1);
         vec![Edit::put(AnyDraft::Site(draft), random_id())]
     };
-    let rolled_back = before.edited(&site(RolloutState::RolledBack), 2, 2).unwrap();
-    assert_eq!(apply(&rolled_back, &claims, true).1, ["discovery.service_in_use"]);
+    for state in [RolloutState::RolledBack, RolloutState::Aborted] {
+        let ended = before.edited(&site(state), 2, 2).unwrap();
+        assert_eq!(apply(&ended, &claims, true).1, ["discovery.service_in_use"]);
+    }
 
     let mut draft = before.sites.get("pay").unwrap().to_draft();
     draft.spec.pool = "next".to_owned();
@@ -475,4 +477,7 @@ fn a_site_counts_as_edited_until_its_aborted_rollout_is_finished() {
         site.set_rollout(Rollout::new(RolloutSettings::new("next"), "blog").with_state(state), 1);
         assert_eq!(super::is_edited("blog", &site), is_edited);
     }
+    let (mut site, back) = (new_site("blog"), Rollout::new(RolloutSettings::new("blog"), "next"));
+    site.set_rollout(back.with_state(RolloutState::Finished), 1);
+    assert!(super::is_edited("blog", &site), "it was rolled out to its own pool");
 }

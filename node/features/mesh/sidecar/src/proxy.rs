@@ -271,7 +271,10 @@ impl Proxy {
             if port.name.is_empty() {
                 (*slot, status.state) = (reason, state);
                 status.pool = pool.map(|it| it.name.clone());
-                works = is_healthy || has_other_role || self.is_recovering(port);
+                works = is_healthy
+                    || has_other_role
+                    || self.is_recovering(port)
+                    || self.has_lost_its_primary(port);
                 continue;
             }
             let reason = reason
@@ -348,6 +351,12 @@ impl Proxy {
     fn is_recovering(&self, port: Inbound<'_>) -> bool {
         let problem = self.application(port).and_then(|it| it.diagnostic?.read());
         matches!(problem, Some(MemberProblem::Recovering { .. }))
+    }
+
+    /// Whether the application works, but has neither role. Such a replica is a problem, yet it can still serve reads.
+    fn has_lost_its_primary(&self, port: Inbound<'_>) -> bool {
+        let failure = self.application(port).and_then(|it| it.diagnostic?.read());
+        matches!(failure, Some(CheckFailure::WrongRole { .. }))
     }
 
     fn application(&self, port: Inbound<'_>) -> Option<MemberStatus> {

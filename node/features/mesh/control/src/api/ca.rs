@@ -266,7 +266,9 @@ pub(super) fn rotation(
                 && it.registration.certificate_expires_s > now_ms() / 1_000
                 && !it.drained
     };
-    let waiting_workloads = workloads(&|id, it| may_run(id, it) && is_behind(it));
+    let waiting_workloads = workloads(&|id, it| {
+        may_run(id, it) && is_behind(it) && state.mesh.successor(id, it).is_none()
+    });
     let sidecars = all_reports().flat_map(|it| &it.sidecars);
     let pinned: BTreeSet<_> = sidecars
         .filter(|it| it.1.pinned_ca.as_ref().is_some_and(|it| *it != new))

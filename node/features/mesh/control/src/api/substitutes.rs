@@ -36,6 +36,8 @@ pub(super) async fn check(app: &App, state: &State, workload: &Workload) -> Answ
     let by_sidecars = sidecars().flat_map(|it| &it.1.ejected).map(|it| (&it.0, &it.1));
     let ejected: BTreeSet<_> = by_nodes.chain(by_sidecars).collect();
     let refused = workloads::revoked_earlier(&reports);
+    // Sidecars need not accept connections from a witness, which relies on what is reported of a standby instead.
+    let can_probe = app.features.get::<ServiceMesh>().node.is_some();
     let others = state.mesh.workloads.iter().filter(|(id, it)| {
         let is_reported = || sidecars().any(|it| it.0 == **id && it.1.health_reason.is_some());
         it.service == workload.service
@@ -43,11 +45,9 @@ pub(super) async fn check(app: &App, state: &State, workload: &Workload) -> Answ
             && takes_calls(it)
             && it.registration.fault.is_none()
             && !refused.contains(id)
-            && !(it.registration.standby && is_reported())
+            && (can_probe || !(it.registration.standby && is_reported()))
     });
     let others: Vec<_> = others.map(|it| it.1).collect();
-    // Sidecars need not accept connections from a witness.
-    let can_probe = app.features.get::<ServiceMesh>().node.is_some();
     let pools: Vec<_> = workload.memberships(&state.config).map(|it| it.pool).collect();
     for pool in pools {
         let serving = others.iter().filter(|it| !ejected.contains(&(pool, &it.name)));

@@ -90,13 +90,18 @@ pub(super) fn statuses(
                 if registration.is_restored { 0 } else { registration.certificate_expires_s };
             let expires_s = sidecar.map_or(stored_s, |(.., expires_s)| *expires_s);
             let is_unverified = registration.is_unverified && workload.state().is_running();
+            let has_expired = expires_s > 0 && expires_s < now_ms() / 1_000;
+            let fault = fault.map(|it| match it {
+                WorkloadFault::Unreachable if has_expired => WorkloadFault::Expired,
+                other => other,
+            });
             let has_left = own.is_some_and(|it| it.state == Some(WorkloadState::Offline));
             let is_refused = workload.state() != WorkloadState::Revoked && refused.contains(id);
             let trouble = (is_refused.then(|| REVOKED_EARLIER.to_owned()))
                 .or_else(|| fault.map(describe))
                 .or_else(|| has_left.then(|| LEFT.to_owned()))
                 .or_else(|| own?.health_reason.clone())
-                .or(ejected)
+                .or(ejected.filter(|_| workload.state() != WorkloadState::Revoked))
                 .or_else(|| (is_unverified && !workload.drained).then(|| UNVERIFIED.to_owned()))
                 .or_else(|| is_waiting.then(|| WAITING.to_owned()));
             let role_reason = own.and_then(|it| it.role_reason.clone());

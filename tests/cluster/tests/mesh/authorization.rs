@@ -91,6 +91,16 @@ async fn allowed_calls_pass_and_others_are_denied_for_each_protocol() -> Result<
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn tcp_connections_are_closed_when_their_service_changes_to_http() -> Result<()> {
+    let shop = Shop::on_one_node().await?;
+    let address = shop.web[0].local(shop.ports.db);
+    let connect = async || connect_to_db(address).await.ok();
+    let connection = wait_for_some("a connection", LIMIT, connect).await?;
+    patch(&shop, "db", json!({ "protocol": "http" })).await?;
+    wait_for_close(connection).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn denied_calls_are_listed_explained_and_can_be_allowed() -> Result<()> {
     let shop = Shop::on_one_node().await?;
     let (client, ctl) = (shop.cluster.client(), shop.cluster.ctl());

@@ -96,6 +96,17 @@ impl Gate {
         callers.iter().filter(has_lost_access).map(|caller| caller.tag).collect()
     }
 
+    /// Whether it passes connections on without reading their requests.
+    pub fn is_tcp(&self) -> bool {
+        self.service.load().protocol == ballast_model::MeshProtocol::Tcp
+    }
+
+    /// The tags of all callers that have connections.
+    pub fn caller_tags(&self) -> Vec<u64> {
+        let callers: Vec<_> = self.known().callers.values().filter_map(Weak::upgrade).collect();
+        callers.iter().map(|it| it.tag).collect()
+    }
+
     /// While it is closed, handshakes fail before a caller has sent any data, so callers can try another workload.
     pub fn set_closed(&self, is_closed: bool) {
         self.is_closed.store(is_closed, Relaxed);

@@ -123,6 +123,7 @@ impl Proxy {
         sidecar.credentials.set_revoked(&received.revoked);
         let Some(config) = &received.config else { return };
         sidecar.credentials.set_cas(config.cas.clone());
+        let were_tcp: Vec<_> = self.gates.values().filter(|it| it.is_tcp()).collect();
         let (mut cut_off, closed) = (BTreeSet::new(), MeshServiceSpec::default());
         for port in inbound::all(&sidecar.arguments) {
             let further = config.ports.get(port.name).map_or(&closed, |it| &it.service);
@@ -142,6 +143,12 @@ impl Proxy {
         // An error means that the plane has ended.
         let _ended =
             self.plane.applied().wait_for(|applied| applied.index >= index).await.map(drop);
+        // Requests on a connection from the time of `tcp` would escape the HTTP rules, and could forge the caller's identity.
+        let unchecked: BTreeSet<_> =
+            were_tcp.iter().filter(|it| !it.is_tcp()).flat_map(|it| it.caller_tags()).collect();
+        if !unchecked.is_empty() {
+            self.plane.cut_callers(unchecked).await;
+        }
         let pools = Arc::clone(&self.plane.pools().borrow());
         self.prober.apply(index, &snapshot.state.config, pools);
         self.index.set(index);

@@ -518,3 +518,28 @@ async fn the_last_instances_of_a_pool_that_a_rollout_has_replaced_can_leave() ->
     pair.expect_members(&[]).await?;
     expect_no_loss(load).await
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Consul; run `cargo xtask discovery`"]
+async fn a_rollout_does_not_measure_members_that_were_kept_from_other_tags() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let (pair, mut consul, origins) = with_consul(&lab).await?;
+    register(&consul, "next", "c", origins[2].http()).await?;
+    let next = |tags: &[&str]| json!({ "pools": [{ "name": "next", "spec": { "services": [{ "source": "src", "service": "next", "tags": tags }] } }] });
+    pair.cluster.apply(&next(&[])).await?;
+    wait_for("its member", LIMIT, async || {
+        pair.ctl("get pool next").await.is_ok_and(|it| it.contains(&origins[2].http().to_string()))
+    })
+    .await?;
+    consul.process.kill()?;
+    pair.expect_problem("discovery_failing", Some("cannot connect")).await?;
+    pair.cluster.apply(&next(&["v2"])).await?;
+    pair.ctl("rollout start shop next").await?;
+    let rollout = async || pair.cluster.client().rollout("shop").await.ok();
+    // A rollout with a ready canary begins after one second.
+    let has_waited =
+        async || rollout().await.and_then(|it| it.comparison).is_some_and(|it| it.duration_s >= 4);
+    wait_for("several checks", LIMIT, has_waited).await?;
+    ensure!(rollout().await.is_some_and(|it| it.state == RolloutState::Preparing));
+    Ok(())
+}

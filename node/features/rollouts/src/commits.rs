@@ -97,7 +97,12 @@ async fn check(app: &App, change: &ProvisionalChange) {
     let index = change.index;
     let confirm = CommandBody::Confirm { change: index };
     let (body, note) = match (
-        judge(&measured, change.confirm_within_ms / 1_000, obstacle),
+        // The measurements of an overwritten change must not be given as the cause.
+        judge(
+            if is_overwritten { &[] } else { &measured },
+            change.confirm_within_ms / 1_000,
+            obstacle,
+        ),
         dead_pool,
     ) {
         // A few more requests to a quiet site may show that it is broken.

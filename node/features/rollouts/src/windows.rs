@@ -15,7 +15,7 @@ use ballast_model::discovery::DiscoveryStatus;
 use ballast_model::spec::site::rollout::Rollout;
 use ballast_model::status::MemberStatus;
 use ballast_model::{AdminState, Config, NodeRole, PoolSpec};
-use ballast_telemetry::{CounterRegistry, FailureReason, RetryKind};
+use ballast_telemetry::{CounterRegistry, FailureReason};
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
@@ -152,6 +152,13 @@ impl Windows {
             && !canary_pool
                 .as_ref()
                 .is_some_and(|it| is_abandoned(canary, it.spec(), &(self.discovery)()));
+        // Members that are kept while their source cannot be read may run another version than the one that will be promoted.
+        let is_outdated = (self.discovery)().iter().any(|source| {
+            let is_unread = !source.is_connected && source.relayed_by.is_none();
+            let mut kept =
+                source.services.iter().filter(|it| it.pool == *canary && it.member_count > 0);
+            kept.any(|it| is_unread || it.is_from_earlier_entry)
+        });
         let members = [stable, canary].map(|it| self.members(it));
         let overlaps = canary_pool.is_some_and(|it| it.spec().has_discovery())
             && shared_member(&members.iter().flatten(), [stable, canary]).is_some();
@@ -160,7 +167,7 @@ impl Windows {
             recent: now.since(&recent[0]),
             incidents,
             earlier: opened.counts[0],
-            is_ready: is_ready && !overlaps,
+            is_ready: is_ready && !overlaps && !is_outdated,
             is_down: !is_ready && serves(stable) && !self.is_failing(stable),
             is_stable_down: serves(canary) && !serves(stable),
             has_broken_member: members[1].iter().any(|it| is_broken(it, 0)),
@@ -192,9 +199,8 @@ impl Windows {
         Counts {
             request_count: outcomes.count + unserved,
             error_count: outcomes.failed_count + unserved,
-            // A member may close an idle connection at any time.
-            retry_count: totals.retries.iter().sum::<u64>()
-                - totals.retries[RetryKind::StaleConnection as usize],
+            // A member that drops a request on a reused connection looks like one that has closed it while idle, so both count.
+            retry_count: totals.retries.iter().sum(),
             refused_count: totals.responses[3],
             redirect_count: totals.responses[2],
             buckets: totals.response.buckets,

@@ -375,6 +375,7 @@ async fn restore(call: &Call) -> Answer {
     let reports = outlook::observed(call, &before.state.config, predicts).await;
     plan.warn(outlook::outages(&before.state.config, &done.state.config, &reports));
     plan.warn(warnings(&call.app, &done.state.config, &plan));
+    plan.warn(crate::changes::warnings::mesh::of_workloads(&before.state, &done.state.config));
     let restored_sites: BTreeSet<_> = plan
         .items
         .iter()

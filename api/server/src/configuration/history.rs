@@ -242,7 +242,7 @@ pub(crate) async fn roll_back(call: &Call) -> Answer {
     // Take the snapshot first, so that the history contains every change that led to it.
     let snapshot = call.app.fresh_snapshot().await?;
     let history = call.app.store.history().await;
-    let before = snapshot.state.config.clone();
+    let (state, before) = (snapshot.state.clone(), snapshot.state.config.clone());
     check_past(&snapshot, to)?;
     let view = View::of(call, &snapshot, &history).await?;
     check_unchanged(call, &snapshot, &history, &view)?;
@@ -263,6 +263,7 @@ pub(crate) async fn roll_back(call: &Call) -> Answer {
     let scope = call.scope().clone();
     let warned = heavy(ALWAYS_HEAVY, move || {
         outlook::add_warnings(&mut plan, &before, &config, &reports);
+        plan.warn(crate::changes::warnings::mesh::of_workloads(&state, &config));
         plan.warn(warnings(&app, &config, &plan));
         scope::limit_plan(&scope, &before, &config, &mut plan);
         plan

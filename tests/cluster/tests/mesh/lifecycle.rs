@@ -273,6 +273,24 @@ async fn a_new_first_pool_needs_a_workload_and_gets_a_warning() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_rollback_warns_if_it_removes_the_pool_that_all_sidecars_name() -> Result<()> {
+    let mut shop = Shop::on_one_node().await?;
+    let index = shop.cluster.status().await?.index.to_string();
+    shop.db.sigterm(LIMIT).await?;
+    let db = json!({ "protocol": "tcp", "pools": ["next"], "allow": [{ "from": ["web"] }] });
+    let file = json!({ "pools": [{ "name": "next", "spec": {} }], "mesh_services": [{ "name": "db", "spec": db }] });
+    shop.cluster.apply(&file).await?;
+    let (host, app) = (shop.lab.host("db-2", 28)?, shop.orders[0].1.tcp());
+    let mut pinned =
+        Sidecar::prepare(&shop.cluster, &host, "db", Some(app)).await?.with(&[], &["--pool=next"]);
+    pinned.resume()?;
+    pinned.wait_for_state(&shop.cluster, WorkloadState::Healthy).await?;
+    let preview = shop.cluster.ctl().run(["rollback", "--to", &index, "--dry-run"]).await?;
+    ensure!(preview.contains("will not move to pool db"), "{preview}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn renaming_the_pool_of_a_service_loses_no_request() -> Result<()> {
     let shop = Shop::on_one_node().await?;
     let mut load = post(&shop, shop.url("/echo")).await?;

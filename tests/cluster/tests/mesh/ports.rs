@@ -159,6 +159,19 @@ async fn the_last_workload_of_a_port_leaves_its_other_pools_and_serves_that_port
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_plan_warns_if_it_renames_a_port_that_sidecars_serve() -> Result<()> {
+    let feed = Feed::start().await?;
+    let mut file = json!(feed.shop.cluster.client().export().await?).to_string();
+    file = file.replace(r#""feed""#, r#""news""#);
+    let prune = ballast_model::PlanOptions { prune: true, ..Default::default() };
+    let plan = json!(
+        feed.shop.cluster.client().plan(&serde_json::from_str::<Value>(&file)?, &prune).await?
+    );
+    ensure!(plan.to_string().contains("--port news=PORT"), "{plan}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_redis_replica_serves_reads_without_its_primary() -> Result<()> {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 

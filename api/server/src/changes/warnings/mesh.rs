@@ -13,6 +13,8 @@ pub(crate) fn of_workloads(now: &State, next: &Config) -> Vec<Warning> {
         return Vec::new();
     }
     let mut warnings = empty_targets(now, next);
+    warnings.extend(stranded(now, next));
+    warnings.extend(renamed_ports(now, next));
     if let Some((old, new)) = now.config.mesh().zip(next.mesh())
         && old.spec.port != new.spec.port
     {
@@ -33,6 +35,55 @@ pub(crate) fn has_workload(state: &State, pool: &str) -> bool {
     let mut healthy =
         workloads.filter(|it| it.state() == WorkloadState::Healthy && !it.is_out_of_service());
     healthy.any(|it| it.memberships(&state.config).any(|it| it.pool == pool))
+}
+
+/// One warning for each service whose first pool is removed while all its sidecars name that pool, and so would not move.
+fn stranded(now: &State, next: &Config) -> Vec<Warning> {
+    let services = next.mesh_services.iter().filter(|it| it.spec.port_of.is_none());
+    let warnings = services.filter_map(|service| {
+        let old = now.config.mesh_services.get(&service.name)?.spec.pools.first()?;
+        let new = service.spec.pools.first().filter(|_| !service.spec.pools.contains(old))?;
+        let can_move = now.mesh.workloads.values().any(|it| {
+            it.service == service.name && it.state() == WorkloadState::Healthy && it.registration.follows_first_pool
+        });
+        (has_workload(now, old) && !has_workload(now, new) && !can_move).then(|| {
+            let message = message!(
+                "warning.mesh_pool_pinned",
+                "sidecars that run with --pool {old} will not move to pool {new}, so all calls will fail; first restart them \
+                 without --pool",
+                old,
+                new
+            );
+            Warning::about("mesh_pool_empty", Kind::MeshService, &service.name, message)
+        })
+    });
+    warnings.collect()
+}
+
+/// One warning for each new port that replaces one that sidecars serve. They know a port only by its name.
+fn renamed_ports(now: &State, next: &Config) -> Vec<Warning> {
+    let removed = now
+        .config
+        .mesh_services
+        .iter()
+        .filter(|it| it.spec.port_of.is_some() && next.mesh_services.get(&it.name).is_none());
+    let removed: Vec<_> =
+        removed.filter(|it| it.spec.pools.iter().any(|it| has_workload(now, it))).collect();
+    let added =
+        next.mesh_services.iter().filter(|it| now.config.mesh_services.get(&it.name).is_none());
+    let warnings = added.filter_map(|new| {
+        let old = removed.iter().find(|it| it.spec.port_of == new.spec.port_of)?;
+        let message = message!(
+            "warning.mesh_port_renamed",
+            "sidecars serve port {old}, so calls to this port will fail until they run with --port {new}=PORT; add it beside \
+             {old} first",
+            old = old.name,
+            new = new.name
+        );
+        let warning = Warning::about("mesh_pool_empty", Kind::MeshService, &new.name, message);
+        Some(warning.naming(Kind::MeshService, &old.name))
+    });
+    warnings.collect()
 }
 
 /// One warning for each pool without a workload that the policies of an existing service start to send calls to.

@@ -479,5 +479,5 @@ fn a_site_counts_as_edited_until_its_aborted_rollout_is_finished() {
     }
     let (mut site, back) = (new_site("blog"), Rollout::new(RolloutSettings::new("blog"), "next"));
     site.set_rollout(back.with_state(RolloutState::Finished), 1);
-    assert!(super::is_edited("blog", &site), "it was rolled out to its own pool");
+    assert!(is_edited("blog", &site), "it was rolled out to its own pool");
 }

@@ -127,7 +127,7 @@ fn button(
             match client.control_rollout(&name, action, &WriteOptions::new()).await {
                 Ok(written) => show_warnings(toasts, &written.value),
                 Err(error) => {
-                    toasts.bad(tr!("Could not change the rollout"), &explain_write(&error))
+                    toasts.bad(tr!("Could not change the rollout"), &explain_write(&error));
                 }
             }
             busy.try_set(false);

@@ -120,6 +120,12 @@ async fn a_good_canary_is_promoted_across_a_leader_change() -> Result<()> {
     (other["sites"][0]["spec"]["pool"], options.write.dry_run) = ("v2".into(), true);
     let plan = shop.cluster.client().apply_with(&other, &options).await?.value.plan;
     ensure!(plan.diagnostics.iter().any(|it| it.code == "rollout_ended"), "{plan:?}");
+    // A backup can have a rollout from before this one.
+    let finished =
+        Rollout::new(RolloutSettings::new("v2"), "v1").with_state(RolloutState::Finished);
+    other["sites"][0]["spec"]["rollout"] = json!(finished);
+    let plan = shop.cluster.client().apply_with(&other, &options).await?.value.plan;
+    ensure!(plan.diagnostics.iter().any(|it| it.code == "rollout_ended"), "{plan:?}");
 
     let leader = shop.cluster.leader().await?;
     shop.cluster.nodes[leader].sigkill()?;

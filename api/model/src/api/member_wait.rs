@@ -164,9 +164,7 @@ pub fn find_discovered(
     let is_meant = |name: &&String| {
         split_name(name).is_some_and(|(origin, address)| {
             let is_instance = pool.spec.identity_of(name) == origin;
-            let is_prefix =
-                origin.strip_prefix(&plain).is_some_and(|it| it.is_empty() || it.starts_with('.'));
-            *name == query || query.parse() == Ok(address) || is_instance && is_prefix
+            *name == query || query.parse() == Ok(address) || is_instance && names(&plain, origin)
         })
     };
     let members = nodes.iter().flat_map(|node| &node.status).flat_map(|it| &it.members);
@@ -187,6 +185,17 @@ pub fn find_discovered(
     let mut identities = BTreeSet::new();
     found.retain(|it| identities.insert(pool.spec.identity_of(it).to_owned()));
     found
+}
+
+/// Whether `query` names `instance`, which is a container's name and short ID, or a Consul instance's ID and node.
+fn names(query: &str, instance: &str) -> bool {
+    let is_short_id = |it: &str| it.len() == 8 && it.bytes().all(|it| it.is_ascii_hexdigit());
+    query == instance
+        || match instance.rsplit_once('.') {
+            Some((container, id)) if is_short_id(id) => query == container,
+            // The name of a node can have dots.
+            _ => instance.strip_prefix(query).is_some_and(|it| it.starts_with('.')),
+        }
 }
 
 /// How another change has invalidated a wait for `member`, which was set to `state`. `pool` is its pool at present.

@@ -3,7 +3,7 @@
 //! Invariant: a server is idle only if no member of it gets new clients, and every traffic node confirms that nothing is in
 //! flight to it. A node that does not respond may be cut off from the cluster and still serve clients.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::{IpAddr, SocketAddr};
 
 use serde::{Deserialize, Serialize};
@@ -133,6 +133,8 @@ pub fn collect<'a>(
     let mut found = BTreeMap::<IpAddr, Vec<ServerMember>>::new();
     for pool in pools {
         let mut reported = reported.remove(pool.name).unwrap_or_default();
+        let occupied: BTreeSet<_> =
+            reported.keys().filter_map(|it| Some(split_name(it)?.1)).collect();
         let mut old_processes = responding.iter().flat_map(|node| &node.old_processes);
         let is_counted =
             !responding.is_empty() && old_processes.all(|it| it.counted_index >= pool.revision);
@@ -143,7 +145,10 @@ pub fn collect<'a>(
         for spec in pool.members {
             let name = spec.name();
             let reports = reported.remove(&*name).unwrap_or_default();
-            if spec.path.is_none() {
+            // A container that was drained and removed keeps its state, and the next one gets its address.
+            let is_replaced =
+                reports.is_empty() && split_name(&name).is_some_and(|it| occupied.contains(&it.1));
+            if spec.path.is_none() && !is_replaced {
                 let mut member = ServerMember::new(pool.name, &name, spec.admin_state, &reports);
                 (member.drain_until_ms, member.is_discovered) =
                     (spec.drain_until_ms, split_name(&name).is_some());

@@ -144,9 +144,15 @@ diagnoses! {
             left_s: i64,
             #[serde(default)]
             auto_confirm: bool,
+            #[serde(default)]
+            lacks_quorum: bool,
         }
         says "change {change} by {actor} ({resources}) will be rolled back in {left} unless it is confirmed; \
-            {check}run `ballastctl confirm {change}`",
+            {check}run `ballastctl confirm {change}`{quorum}",
+            quorum = match lacks_quorum {
+                true => phrase!("; neither can happen until the cluster has a quorum again"),
+                false => Phrase::default(),
+            },
             check = match auto_confirm {
                 true => phrase!("wait for the automatic check of its traffic, or "),
                 false => Phrase::default(),

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::Warning;
 use crate::base::kind::Kind;
+use crate::base::resource::Spec;
 use crate::config::{AnyDraft, Config};
 use crate::message;
 use crate::spec::pool::services::PoolService;
@@ -20,8 +21,11 @@ pub fn rollout_warning(config: &Config, draft: &AnyDraft) -> Option<Warning> {
     let stored = &config.sites.get(&draft.name)?.spec;
     let rollout = stored.rollout.as_ref()?;
     let pool = draft.spec.pool_of(rollout.settings.route.as_deref());
+    // The draft may have an older rollout, as in a backup.
+    let mut next = draft.spec.clone();
+    next.inherit(stored);
     if matches!(rollout.state, RolloutState::RolledBack | RolloutState::Aborted)
-        && draft.spec.rollout.is_none()
+        && next.rollout.is_none()
         && pool == Some(&rollout.settings.pool)
     {
         let message = message!(
@@ -44,10 +48,7 @@ pub fn rollout_warning(config: &Config, draft: &AnyDraft) -> Option<Warning> {
         );
         return Some(Warning::about("rollout_ended", Kind::Site, &draft.name, message));
     }
-    if rollout.state.is_active()
-        && draft.spec.rollout.is_none()
-        && pool != Some(&rollout.stable_pool)
-    {
+    if rollout.state.is_active() && next.rollout.is_none() {
         let message = message!(
             "warning.rollout_ended",
             "this ends the rollout from pool {old} to pool {new}; name {old} to let it continue",

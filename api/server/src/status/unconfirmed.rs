@@ -46,6 +46,7 @@ pub(crate) async fn problems(app: &App, snapshot: &Snapshot) -> Vec<Diagnostic> 
                 change,
                 actor,
                 auto_confirm,
+                lacks_quorum: !app.store.status().has_quorum,
                 resource_count: touched.len(),
                 left_s: i64::try_from(left.as_secs()).unwrap_or(i64::MAX),
             }

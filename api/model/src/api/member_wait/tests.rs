@@ -103,3 +103,10 @@ fn a_member_is_not_idle_until_old_processes_were_counted_after_the_change() {
     assert_eq!(pending(6).unwrap(), "a: old process 42: its connections are not counted yet");
     assert_eq!(pending(7), None);
 }
+
+#[test]
+fn a_container_is_named_only_by_its_whole_name() {
+    assert!(names("app", "app.0a1b2c3d") && names("app.canary", "app.canary.0a1b2c3d"));
+    assert!(!names("app", "app.canary.0a1b2c3d"));
+    assert!(names("app", "app.node1.example.com") && !names("app", "app-2.node1"));
+}

@@ -76,3 +76,14 @@ fn taking_a_server_out_never_gives_a_member_more_traffic() {
         assert_eq!(is_changed_by(&member, wanted), expected, "{member:?} {wanted:?}");
     }
 }
+
+#[test]
+fn a_drained_container_is_not_listed_once_another_has_its_address() {
+    let (old, new) = ("a.0a0a0a0a@10.0.0.1:80", "b.0b0b0b0b@10.0.0.1:80");
+    let members = [spec(old, "10.0.0.1:80", AdminState::Draining)];
+    for (reports, listed) in [(vec![], old), (vec![report("web", new, "enabled", 0)], new)] {
+        let pool = PoolMembers { name: "web", revision: 1, members: &members };
+        let [server] = collect([pool], &[node(&reports)]).try_into().unwrap();
+        assert_eq!(Vec::from_iter(server.members.iter().map(|it| &it.member)), [listed]);
+    }
+}

@@ -15,6 +15,7 @@ pub(crate) fn of_workloads(now: &State, next: &Config) -> Vec<Warning> {
     let mut warnings = empty_targets(now, next);
     warnings.extend(stranded(now, next));
     warnings.extend(renamed_ports(now, next));
+    warnings.extend(moved_ports(now, next));
     if let Some((old, new)) = now.config.mesh().zip(next.mesh())
         && old.spec.port != new.spec.port
     {
@@ -82,6 +83,27 @@ fn renamed_ports(now: &State, next: &Config) -> Vec<Warning> {
         );
         let warning = Warning::about("mesh_pool_empty", Kind::MeshService, &new.name, message);
         Some(warning.naming(Kind::MeshService, &old.name))
+    });
+    warnings.collect()
+}
+
+/// One warning for each port that sidecars serve, and that becomes a port of another service.
+fn moved_ports(now: &State, next: &Config) -> Vec<Warning> {
+    let warnings = next.mesh_services.iter().filter_map(|port| {
+        let before = &now.config.mesh_services.get(&port.name)?.spec;
+        let [old, new] = [before, &port.spec].map(|it| it.port_of.as_ref().unwrap_or(&port.name));
+        let is_served = || before.pools.iter().any(|it| has_workload(now, it));
+        (old != new && port.spec.port_of.is_some() && is_served()).then(|| {
+            let message = message!(
+                "warning.mesh_port_moved",
+                "the sidecars of service {old} serve this port, so its calls will fail until those of service {new} run with \
+                 --port {port}=PORT",
+                old,
+                new,
+                port = port.name
+            );
+            Warning::about("mesh_pool_empty", Kind::MeshService, &port.name, message)
+        })
     });
     warnings.collect()
 }

@@ -10,6 +10,8 @@ use crate::spec::policy::PolicyRule;
 use crate::spec::site::{SiteSpec, covers};
 use crate::spec::virtual_server::{ConnectionAction, VirtualServerSpec};
 
+mod routing;
+
 /// Access controls that several sites can have in common: those of a virtual server, and the rules of its site policies. A
 /// rule is identified by its position.
 pub type SharedGuards = BTreeSet<(ResourceRef, usize)>;
@@ -45,6 +47,17 @@ impl SiteSpec {
             || routes
                 .any(|it| it.filters.authenticates() || it.when.is_some() && refuses(&it.action))
     }
+
+    /// The pools that its routes reserve for clients with certain addresses, regions or certificates.
+    pub fn reserved_pools(&self) -> BTreeSet<String> {
+        let routes = self.routes.iter().filter(|it| it.enabled);
+        let mut pools =
+            routing::reserved_pools(routes.map(|it| (it.when.as_ref(), &it.action)), &self.pool);
+        let rollout =
+            self.rollout.iter().find(|it| it.state.is_active() && pools.contains(&it.stable_pool));
+        pools.extend(rollout.map(|it| it.settings.pool.clone()));
+        pools
+    }
 }
 
 impl Config {
@@ -64,7 +77,36 @@ impl Config {
                 admits_few(&server.spec).then(|| (user.clone(), 0)).into_iter().collect();
             (has_own || !shared.is_empty()).then(|| self.entry(user, &server.spec, has_own, shared))
         });
-        sites.chain(servers).collect()
+        sites.chain(servers).chain(self.guarded_by_routing()).collect()
+    }
+
+    /// The sites and virtual servers that reserve pools for some clients, each with only those pools.
+    fn guarded_by_routing(&self) -> impl Iterator<Item = Guarded> {
+        let sites = self
+            .sites
+            .iter()
+            .map(|site| (named(Kind::Site, &site.name), &[][..], site.spec.reserved_pools()));
+        let servers = self.virtual_servers.iter().flat_map(move |server| {
+            let spec = &server.spec;
+            [(&spec.policies[..], &spec.pool[..]), (&spec.site_policies[..], "")].map(
+                |(names, default)| {
+                    let policies = names.iter().filter_map(|it| self.policies.get(it));
+                    let rules = policies
+                        .flat_map(|it| &it.spec.rules)
+                        .map(|it| (it.when.as_ref(), &it.action));
+                    (
+                        named(Kind::VirtualServer, &server.name),
+                        names,
+                        routing::reserved_pools(rules, default),
+                    )
+                },
+            )
+        });
+        sites.chain(servers).filter(|it| !it.2.is_empty()).map(|(user, policies, pools)| {
+            let policies = policies.iter().map(|it: &String| named(Kind::Policy, it));
+            let sources = policies.chain([user.clone()]).collect();
+            Guarded { user, pools, sources, has_own: true, shared: SharedGuards::new() }
+        })
     }
 
     /// The access controls that `site` gets from its virtual servers.

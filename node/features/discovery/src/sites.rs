@@ -1,7 +1,7 @@
 //! Decides which sites and pools the labels of containers create.
 //!
-//! Invariant: a label never changes a resource that labels have not created, and never takes a domain from another site or
-//! from a team.
+//! Invariant: a label never changes a resource that labels have not created, and never takes a domain from another site, a
+//! host rule or a team.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,6 +19,7 @@ use ballast_model::{
 };
 
 pub(crate) mod exposed;
+mod host_rules;
 pub(crate) mod managed;
 pub(crate) mod pending;
 pub(crate) mod task;
@@ -148,7 +149,7 @@ pub(crate) fn plan(
                 .filter(|it| is_own(&it.labels))
                 .and_then(|it| follow_source(it, settings, false));
             let edits: Vec<_> = edit.into_iter().collect();
-            if !edits.is_empty() && config.edited(&edits, 0, 0).is_ok() {
+            if !edits.is_empty() && check(config, name, &edits).is_ok() {
                 plan.changes.insert(name.to_owned(), edits);
             }
             continue;
@@ -170,15 +171,13 @@ pub(crate) fn plan(
         if edits.is_empty() {
             continue;
         }
-        match (config.edited(&edits, 0, 0), source) {
-            (Ok(_), _) => drop(plan.changes.insert(name.to_owned(), edits)),
-            (Err(rejection), Some(source)) => plan.refusals.push(Refusal {
-                source,
-                service: name.to_owned(),
-                why: explain(&rejection),
-            }),
+        match (check(config, name, &edits), source) {
+            (Ok(()), _) => drop(plan.changes.insert(name.to_owned(), edits)),
+            (Err(why), Some(source)) => {
+                plan.refusals.push(Refusal { source, service: name.to_owned(), why });
+            }
             // Another resource uses the pool, so it stays. Its site does not.
-            (Err(_), None) if edits.len() > 1 && config.edited(&edits[..1], 0, 0).is_ok() => {
+            (Err(_), None) if edits.len() > 1 && check(config, name, &edits[..1]).is_ok() => {
                 plan.changes.insert(name.to_owned(), edits[..1].to_vec());
             }
             (Err(_), None) => {}
@@ -288,23 +287,26 @@ fn refusal(
         site.name != *service
             && site.spec.domains.iter().any(|it| it != ANY_DOMAIN && covers(it, domain))
     });
-    other.map(|it| match is_own(&it.labels) {
+    let Some(other) = other else {
+        return if is_held { None } else { host_rules::refusal(config, domain) };
+    };
+    Some(match is_own(&other.labels) {
         // After a rollout, containers with the site's own name would get no traffic.
-        true if it.spec.pool == it.name && is_customized(config, &it.name) => message!(
+        true if other.spec.pool == other.name && is_customized(config, &other.name) => message!(
             "discovery.domain_of_edited_site",
             "{domain} belongs to site {site}, which has been edited; to keep its settings, label the containers with \
              ballast.service={site}",
             domain,
-            site = it.name
+            site = other.name
         ),
         true => message!(
             "discovery.domain_of_label_site",
             "{domain} belongs to site {site}; to move it, roll that site out to a pool with the new service, or remove its \
              containers and delete it",
             domain,
-            site = it.name
+            site = other.name
         ),
-        false => taken(domain, Kind::Site, &it.name),
+        false => taken(domain, Kind::Site, &other.name),
     })
 }
 
@@ -432,12 +434,14 @@ fn taken(domain: &str, kind: Kind, name: &str) -> Message {
     )
 }
 
-fn explain(rejection: &Rejection) -> Message {
-    match rejection {
-        Rejection::Invalid { errors } if !errors.is_empty() => {
-            Message::verbatim(format!("{}: {}", errors[0].pointer, errors[0].message))
+/// Fails with the reason if the edits of service `name` cannot be made.
+fn check(config: &Config, name: &str, edits: &[Edit]) -> Result<(), Message> {
+    match config.edited(edits, 0, 0) {
+        Ok(next) => host_rules::refusal_of_move(config, &next, name).map_or(Ok(()), Err),
+        Err(Rejection::Invalid { errors }) if !errors.is_empty() => {
+            Err(Message::verbatim(format!("{}: {}", errors[0].pointer, errors[0].message)))
         }
-        other => Message::verbatim(other),
+        Err(other) => Err(Message::verbatim(other)),
     }
 }
 

@@ -196,7 +196,10 @@ fn check_site_confirmed(call: &Call, seen: &State, route: Option<&str>) -> Answe
 /// protections, now or after the rollback of an unconfirmed change.
 fn bypass(state: &State, site: &SiteSpec, pools: [&String; 2]) -> Option<(String, Labels)> {
     let config = &state.config;
-    let canary = config.pools.get(pools[1]).filter(|_| site.has_guards())?;
+    let canary = config
+        .pools
+        .get(pools[1])
+        .filter(|_| site.has_guards() || site.reserved_pools().contains(pools[0]))?;
     let is_container = |it: &&PoolService| {
         config.discovery_sources.get(&it.source).is_some_and(|it| it.spec.sites.is_some())
     };

@@ -120,8 +120,22 @@ fn every_access_control_that_the_label_site_lacks_withdraws_it() {
     let shared = || server("http", 80, json!({ "sites_only": true, "site_policies": ["office"] }));
     let allow_list =
         json!([{ "action": "allow", "sources": ["192.0.2.0/24"] }, { "action": "deny" }]);
+    let office = json!({ "source": ["192.0.2.0/24"] });
+    let route = |when: &Value, pool: &str| json!({ "name": "office", "when": when, "action": { "pool": pool } });
+    let routed = |when: Value, pool, default: &str| {
+        site(json!({ "routes": [route(&when, pool)], "pool": default }))
+    };
+    let routing =
+        (Kind::Policy, json!({ "name": "office", "spec": { "rules": [route(&office, "blog")] } }));
     for (documents, is_withdrawn) in [
         (vec![site(json!({}))], false),
+        (vec![routed(office.clone(), "blog", "")], true),
+        (vec![routed(office.clone(), "blog", "own")], true),
+        (vec![routed(office.clone(), "blog", "blog")], false),
+        (vec![routed(office.clone(), "own", "blog")], false),
+        (vec![routed(json!({ "not": office }), "own", "blog")], true),
+        (vec![routed(json!({ "path": { "prefix": "/blog" } }), "blog", "")], false),
+        (vec![routing, server("own", 81, json!({ "pool": "own", "policies": ["office"] }))], true),
         (vec![site(json!({ "filters": auth }))], true),
         (vec![server("own", 81, json!({ "pool": "blog", "http": { "filters": auth } }))], true),
         (vec![server("own", 81, json!({ "pool": "blog", "connection_rules": allow_list }))], true),
@@ -182,6 +196,44 @@ fn a_label_does_not_take_the_domain_of_a_site_on_another_virtual_server() {
     assert_eq!(apply(&with_site(&config()), &claims, true).1, ["discovery.domain_taken"]);
     let (earlier, _) = apply(&config(), &claims, true);
     assert_eq!(domains(&apply(&with_site(&earlier), &claims, true).0, "wiki"), "wiki.test");
+}
+
+#[test]
+fn a_label_does_not_take_a_domain_from_a_host_rule() {
+    let rule = |host: &str, action: &Value| json!({ "name": "old", "when": { "host": [host] }, "action": action });
+    let with_rule = |config: &Config, rule: Value| {
+        let config =
+            with(config, Kind::Policy, json!({ "name": "old", "spec": { "rules": [rule] } }));
+        let server = json!({ "protocol": "http", "addresses": ["0.0.0.0"], "ports": [81], "pool": "own", "policies": ["old"] });
+        with(&config, Kind::VirtualServer, json!({ "name": "legacy", "spec": server }))
+    };
+    let (claims, taken) = (["a wiki wiki.test"], ["discovery.domain_taken"]);
+    let (forward, respond) = (json!({ "pool": "own" }), json!({ "respond": { "status": 404 } }));
+    for (host, action, is_refused) in [
+        ("wiki.test", &forward, true),
+        ("*.test", &forward, true),
+        ("wiki.test", &respond, true),
+        ("*.test", &respond, false),
+        ("other.test", &forward, false),
+    ] {
+        let refusals = apply(&with_rule(&config(), rule(host, action)), &claims, true).1;
+        assert_eq!(refusals == taken, is_refused, "{host} {action}");
+    }
+
+    let site = json!({ "domains": ["*"], "virtual_servers": ["http"], "pool": "own", "routes": [rule("wiki.test", &forward)] });
+    let default = with(&config(), Kind::Site, json!({ "name": "fallback", "spec": site }));
+    assert_eq!(apply(&default, &claims, true).1, taken);
+
+    let earlier = with_rule(&apply(&config(), &claims, true).0, rule("wiki.test", &forward));
+    assert_eq!(apply(&earlier, &claims, true).1.len(), 0, "a site keeps its domain");
+    let moved = ["a", "b"].into_iter().fold(earlier, |config, name| {
+        let mut source = source(name, "*.test");
+        source["spec"]["sites"]["virtual_servers"] = json!(["http", "legacy"]);
+        with(&config, Kind::DiscoverySource, source)
+    });
+    let (after, refusals) = apply(&moved, &claims, true);
+    assert_eq!(refusals, taken);
+    assert_eq!(after.sites.get("wiki").unwrap().spec.virtual_servers, ["http"]);
 }
 
 #[test]

@@ -105,6 +105,7 @@ impl Instance {
 }
 
 /// Joins a Consul instance's ID and node, or a container's name and ID, with the characters that a member's name can have.
+/// If characters are lost, a hash is added. Instances with the same name would be drained together.
 pub(crate) fn instance_name(name: &str, suffix: &str) -> String {
     let plain = |text: &str| -> String {
         let is_plain = |it: char| it.is_ascii_alphanumeric() || "._-".contains(it);
@@ -113,5 +114,14 @@ pub(crate) fn instance_name(name: &str, suffix: &str) -> String {
             .map(|it| if is_plain(it) { it } else { '_' })
             .collect()
     };
-    format!("{}.{}", plain(name), plain(suffix))
+    let (joined, original) =
+        (format!("{}.{}", plain(name), plain(suffix)), format!("{name}.{suffix}"));
+    if joined == original {
+        return joined;
+    }
+    // FNV-1a, because stored states depend on the result.
+    let hash = original
+        .bytes()
+        .fold(0x811c_9dc5_u32, |hash, it| (hash ^ u32::from(it)).wrapping_mul(0x0100_0193));
+    format!("{joined}.h{hash:08x}")
 }

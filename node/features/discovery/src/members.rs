@@ -111,9 +111,13 @@ impl Members {
         let until = now + Duration::from_secs(service.drain_s.into());
         let before = std::mem::replace(&mut self.present, found);
         let is_edited = std::mem::take(&mut self.is_edited);
-        let drained =
-            before.into_iter().filter(|it| !is_edited || self.held.contains(&it.instance));
-        self.leaving.extend(drained.map(|it| (DiscoveredMember { is_leaving: true, ..it }, until)));
+        self.leaving.extend(before.into_iter().map(|it| {
+            let is_failing = is_edited && !self.held.contains(&it.instance);
+            (
+                DiscoveredMember { is_leaving: true, is_failing, ..it },
+                if is_failing { now } else { until },
+            )
+        }));
         self.leaving.retain_mut(|(it, _)| {
             // Its persistent sessions would fail.
             it.is_failing |=
@@ -377,7 +381,8 @@ mod tests {
         let (mut members, _) = after(&PoolService::new("s", "a"), &[BOTH]);
         members.is_edited = true;
         members.update(&PoolService::new("s", "b"), &listing(BOTH), Instant::now());
-        assert_eq!(members.all().iter().map(|it| &*it.instance).collect::<Vec<_>>(), ["b1"]);
+        members.expire(Instant::now(), |it| it.instance == "a1");
+        assert_eq!(names(&members), "b1 !a1", "open connections are still counted");
     }
 
     #[test]

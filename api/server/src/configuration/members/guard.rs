@@ -181,8 +181,10 @@ fn remaining_count(pool: &PoolSpec, member: &str, seen: &[MemberStatus]) -> Opti
             && matches!(seen.health, Health::Up | Health::Unmonitored)
     };
     let others = || pool.members.iter().filter(|it| takes_clients(it) && it.name() != member);
+    // The members of one instance share their state.
+    let is_other = |seen: &MemberStatus| pool.identity_of(&seen.member) != pool.identity_of(member);
     let resolved =
-        || seen.iter().filter(|seen| seen.member != member && is_resolved_and_enabled(pool, seen));
+        || seen.iter().filter(|seen| is_other(seen) && is_resolved_and_enabled(pool, seen));
     // The last enabled member gets clients even when it is down, if the pool ignores health.
     let may_ignore_health = pool.fail_open || pool.panic_threshold_percent.is_some();
     let is_last_resort = may_ignore_health && others().count() + resolved().count() == 0;

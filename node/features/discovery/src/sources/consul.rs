@@ -40,6 +40,8 @@ struct Entry {
 struct Node {
     #[serde(rename = "Node")]
     name: String,
+    #[serde(default, rename = "Datacenter")]
+    datacenter: String,
     address: String,
 }
 
@@ -239,7 +241,10 @@ impl Entry {
             Err(why) => Location::Unknown(why),
         };
         Instance {
-            name: instance_name(&service.id, &node.name),
+            name: instance_name(
+                &service.id,
+                format!("{}.{}", node.name, node.datacenter).trim_end_matches('.'),
+            ),
             service: service.name,
             tags: service.tags.unwrap_or_default(),
             condition,
@@ -259,7 +264,7 @@ mod tests {
 
     async fn instance(address: &str, check: Value) -> Instance {
         let service = json!({ "ID": "a/1", "Service": "a", "Address": address, "Port": 80, "Weights": { "Passing": 5, "Warning": 2 } });
-        let entry = json!({ "Node": { "Node": "n", "Address": "10.0.0.1" }, "Service": service, "Checks": [check] });
+        let entry = json!({ "Node": { "Node": "n", "Datacenter": "dc2", "Address": "10.0.0.1" }, "Service": service, "Checks": [check] });
         serde_json::from_value::<Entry>(entry).unwrap().into_instance(false).await
     }
 
@@ -275,8 +280,17 @@ mod tests {
             assert_eq!((found.condition, found.weight), expected, "{id}");
             assert_eq!(
                 format!("{}@{}", found.name, found.address(None, false).unwrap()),
-                "a_1.n@10.0.0.1:80"
+                "a_1.n.dc2.h0351aebf@10.0.0.1:80"
             );
+        }
+    }
+
+    #[test]
+    fn different_ids_give_different_names() {
+        assert_eq!(instance_name("a-1", "n.dc1"), "a-1.n.dc1");
+        let long = "a".repeat(200);
+        for [one, other] in [["商店-甲", "商店-乙"], ["a:1", "a_1"], [&long, &long[1..]]] {
+            assert_ne!(instance_name(one, "n"), instance_name(other, "n"));
         }
     }
 

@@ -97,6 +97,20 @@ pub(crate) fn spare(config: &Config, plan: &mut Plan) {
         it.action != PlanAction::Delete
             || owner(config, it.resource.kind, &it.resource.name).is_none()
     });
+    remove_warnings_of_spared(plan);
+}
+
+/// Removes the warnings about deletions that were taken out of the plan.
+pub(crate) fn remove_warnings_of_spared(plan: &mut Plan) {
+    let mut warnings = plan.take_warnings();
+    warnings.retain(|warning| {
+        let subject = warning.resource.as_ref().filter(|_| warning.code == "incident_action_ended");
+        subject.is_none_or(|subject| {
+            let mut named = plan.items.iter().filter(|it| it.resource.name == subject.name);
+            named.any(|it| Some(it.resource.kind) == Kind::from_noun(&subject.kind))
+        })
+    });
+    plan.warn(warnings);
 }
 
 /// Removes from a rollback the deletions of what labels have created, unless it also deletes what that may depend on.

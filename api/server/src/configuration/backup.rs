@@ -45,6 +45,7 @@ mod account_rules;
 mod credentials;
 mod failback;
 mod mesh;
+mod rollouts;
 
 pub(crate) use credentials::revived_for_clients;
 
@@ -297,6 +298,9 @@ async fn restore(call: &Call) -> Answer {
             continue;
         }
         revived.extend(credentials::reconcile(&mut draft, &snapshot.state.config, is_same_cluster));
+        if is_same_cluster {
+            rollouts::remove_outdated(&snapshot.state.config, &mut draft);
+        }
         snapshot.state.complete_for_older_nodes(&mut draft);
         // The backup already contains server-generated fields, such as password hashes.
         if draft.kind().is_declarable() && !is_sealed {

@@ -65,11 +65,7 @@ impl Pruning {
         for item in plan.items.extract_if(.., |item| is_kept(item)) {
             kept.entry(item.resource.kind).or_default().push(item.resource.name);
         }
-        let warnings = plan.take_warnings().into_iter().filter(|it| {
-            let kind = it.resource.as_ref().and_then(|it| Kind::from_noun(&it.kind));
-            it.code != "incident_action_ended" || kind.is_none_or(|it| !kept.contains_key(&it))
-        });
-        plan.warn(warnings);
+        crate::base::controlled::remove_warnings_of_spared(plan);
         plan.warn(kept.iter().map(|(kind, names)| not_pruned(*kind, names)));
         if self.options.prune && named.is_empty() {
             let text = message!(

@@ -40,11 +40,17 @@ pub(super) fn statuses(
     }
     let refused = revoked_earlier(reports);
     let standbys = state.mesh.workloads.values().filter(|it| it.registration.standby);
-    let with_standby: BTreeSet<_> = standbys
+    let mut with_standby: BTreeSet<_> = standbys
         .filter(|it| it.state() == WorkloadState::Healthy)
         .flat_map(|it| it.memberships(&state.config).map(|it| it.pool))
         .collect();
     let serving = state.mesh.workloads.values().filter(|it| takes_calls(it));
+    for primary in serving.clone().filter(|it| !it.registration.standby) {
+        let pools = primary.memberships(&state.config).map(|it| it.pool);
+        for pool in pools.filter(|it| !ejections.contains_key(&(*it, &primary.name))) {
+            with_standby.remove(pool);
+        }
+    }
     let served: BTreeSet<_> =
         serving.flat_map(|it| it.memberships(&state.config)).map(|it| it.pool).collect();
     // Pods that have left in order would soon outnumber the running ones.

@@ -382,7 +382,7 @@ mod tests {
         members.is_edited = true;
         members.update(&PoolService::new("s", "b"), &listing(BOTH), Instant::now());
         members.expire(Instant::now(), |it| it.instance == "a1");
-        assert_eq!(names(&members), "b1 !a1", "open connections are still counted");
+        assert_eq!(names(&members), "b1 a1!", "open connections are still counted");
     }
 
     #[test]

@@ -345,10 +345,6 @@ async fn a_plan_warns_of_a_split_to_an_empty_pool_and_of_a_new_port() -> Result<
         let planned = json!(client.plan(&file, &options).await?).to_string();
         ensure!(planned.contains("mesh_pool_empty") == warns, "{planned}");
     }
-    let spec = json!({ "pools": ["orders"], "port_of": "web" });
-    let file = json!({ "mesh_services": [{ "name": "orders", "spec": spec }] });
-    let planned = json!(client.plan(&file, &options).await?).to_string();
-    ensure!(planned.contains("--port orders=PORT"), "{planned}");
     let file = super::declaration(shop.ports, shop.cluster.nodes[0].host().free_port()?, 3_600);
     let planned = json!(client.plan(&file, &options).await?).to_string();
     ensure!(planned.contains("mesh_port_changed"), "{planned}");

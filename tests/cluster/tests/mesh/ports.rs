@@ -226,3 +226,16 @@ async fn a_redis_replica_serves_reads_without_its_primary() -> Result<()> {
         |it: &ClusterStatus| it.problems.iter().any(|it| it.contains("disconnected replica"));
     shop.cluster.wait_for_status("the lost primary", LIMIT, is_reported).await.map(drop)
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_plan_warns_of_a_port_that_moves_to_another_service() -> Result<()> {
+    let feed = Feed::start().await?;
+    for (service, warns) in [("orders", false), ("web", true)] {
+        let spec = json!({ "port_of": service, "protocol": "tcp", "pools": ["feed"] });
+        let file = json!({ "mesh_services": [{ "name": "feed", "spec": spec }] });
+        let options = ballast_model::PlanOptions::default();
+        let planned = json!(feed.shop.cluster.client().plan(&file, &options).await?).to_string();
+        ensure!(planned.contains("--port feed=PORT") == warns, "{planned}");
+    }
+    Ok(())
+}

@@ -91,9 +91,9 @@ fn renamed_ports(now: &State, next: &Config) -> Vec<Warning> {
 fn moved_ports(now: &State, next: &Config) -> Vec<Warning> {
     let warnings = next.mesh_services.iter().filter_map(|port| {
         let before = &now.config.mesh_services.get(&port.name)?.spec;
-        let [old, new] = [before, &port.spec].map(|it| it.port_of.as_ref().unwrap_or(&port.name));
+        let (old, new) = before.port_of.as_ref().zip(port.spec.port_of.as_ref())?;
         let is_served = || before.pools.iter().any(|it| has_workload(now, it));
-        (old != new && port.spec.port_of.is_some() && is_served()).then(|| {
+        (old != new && is_served()).then(|| {
             let message = message!(
                 "warning.mesh_port_moved",
                 "the sidecars of service {old} serve this port, so its calls will fail until those of service {new} run with \

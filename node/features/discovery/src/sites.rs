@@ -318,9 +318,12 @@ fn bypass(
     source: &str,
 ) -> Option<Message> {
     let claimed = PoolService::new(source, service);
-    let is_same = |it: &PoolService| config.is_same_service(it, &claimed);
     let is_new = config.pools.get(service).is_none();
     let site = config.sites.get(service).map(|it| &it.spec);
+    // A pool that has outlived its site has the containers of other sources too.
+    let left = config.pools.get(service).filter(|_| site.is_none());
+    let published = || left.iter().flat_map(|it| &it.spec.services).chain([&claimed]);
+    let is_same = |it: &PoolService| published().any(|other| config.is_same_service(it, other));
     let is_open = !site.is_some_and(SiteSpec::has_guards);
     let shared = site.map(|it| config.shared_guards(it)).unwrap_or_default();
     let is_protected =
@@ -338,7 +341,7 @@ fn bypass(
             || is_canary(pool)
     };
     let pool = config.pools.iter().find(|pool| {
-        pool.spec.services.iter().any(is_same)
+        (pool.name == service || pool.spec.services.iter().any(is_same))
             && (is_new && is_used(&pool.name) || is_open && is_protected(&pool.name))
     });
     let Some(pool) = pool else {
@@ -347,8 +350,10 @@ fn bypass(
             let source = config.discovery_sources.get(&it.source);
             it.service == service && source.is_some_and(|it| it.spec.kind == DiscoveryType::Docker)
         };
-        let mut pools =
-            config.pools.iter().filter(|it| is_new && it.spec.services.iter().any(may_be_same));
+        let mut pools = config
+            .pools
+            .iter()
+            .filter(|it| site.is_none() && it.spec.services.iter().any(may_be_same));
         return Some(message!(
             "discovery.service_name_protected",
             "a site with protections uses a service of that name through {resource}, which may have the same containers; use \

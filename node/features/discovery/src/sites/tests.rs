@@ -98,6 +98,26 @@ fn a_site_is_withdrawn_when_another_site_protects_its_containers() {
 }
 
 #[test]
+fn a_container_on_another_engine_does_not_publish_a_pool_that_a_protected_site_uses() {
+    let mut other = source("b", "*.test");
+    other["spec"]["url"] = "unix:///run/other.sock".into();
+    let (config, _) =
+        apply(&with(&config(), Kind::DiscoverySource, other), &["a blog blog.test"], true);
+    let site = json!({
+        "domains": ["staff.test"], "virtual_servers": ["http"], "pool": "blog",
+        "protections": [{ "name": "office", "allow_sources": ["192.0.2.0/24"] }],
+    });
+    let protected = with(&config, Kind::Site, json!({ "name": "staff", "spec": site }));
+    let (withdrawn, _) = apply(&protected, &["a blog blog.test"], true);
+    for config in [protected, withdrawn] {
+        let (after, refusals) = apply(&config, &["a blog blog.test", "b blog new.test"], true);
+        assert_eq!(refusals, ["discovery.service_protected"; 2]);
+        assert_eq!(domains(&after, "blog"), "");
+        assert_eq!(after.pools.get("blog").unwrap().spec.services, [PoolService::new("a", "blog")]);
+    }
+}
+
+#[test]
 fn every_access_control_that_the_label_site_lacks_withdraws_it() {
     let claims = ["a blog blog.test"];
     let (open, _) = apply(&config(), &claims, true);

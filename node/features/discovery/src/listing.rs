@@ -104,6 +104,11 @@ impl Instance {
     }
 }
 
+/// Whether `tags` has all that are `wanted`. Consul ignores the case of tags.
+pub(crate) fn has_tags(tags: &[String], wanted: &[String]) -> bool {
+    wanted.iter().all(|tag| tags.iter().any(|it| it.eq_ignore_ascii_case(tag)))
+}
+
 /// Joins a Consul instance's ID and node, or a container's name and ID, with the characters that a member's name can have.
 /// If characters are lost, a hash is added. Instances with the same name would be drained together.
 pub(crate) fn instance_name(name: &str, suffix: &str) -> String {

@@ -13,7 +13,7 @@ use ballast_model::limits::MEMBER_WEIGHT_MAX;
 use ballast_model::{Message, PoolService, message};
 use serde::{Deserialize, Serialize};
 
-use crate::listing::{Condition, Instance, Listing};
+use crate::listing::{Condition, Instance, Listing, has_tags};
 use crate::stored;
 
 /// How much longer a member that has left stays if it has connections, or an operator has taken it out of service.
@@ -101,7 +101,7 @@ impl Members {
                     && condition(member) != Some(Condition::Maintenance)
                     && !(self.has_others && condition(member) == Some(Condition::NotReady))
                     && !has_stopped(member)
-                    && !is_reused(member, listing, &self.aliases)
+                    && !self.has_lost_address(member, service, [listing; 2])
             });
             let kept: Vec<_> = kept.cloned().collect();
             self.is_empty |= !kept.is_empty();
@@ -124,7 +124,7 @@ impl Members {
                 condition(it) == Some(Condition::NotReady) && !self.held.contains(&it.instance);
             !has_stopped(it)
                 && !addresses.contains(&it.address)
-                && !is_reused(it, listing, &self.aliases)
+                && !is_reused(it, listing, &self.aliases, |_| false)
         });
         let excess_count = self.leaving.len().saturating_sub(service.instance_max_count as usize);
         self.leaving.drain(..excess_count);
@@ -156,17 +156,40 @@ impl Members {
     /// Removes the members that `own` no longer lists, and whose address an instance in another listing has.
     pub(crate) fn remove_reused<'a>(
         &mut self,
-        own: &Listing,
+        (service, own): (&PoolService, &Listing),
         others: &(impl Iterator<Item = &'a Listing> + Clone),
     ) {
-        let is_kept = |member: &DiscoveredMember| {
-            own.instances.iter().any(|it| it.name == member.instance)
-                || !others.clone().any(|it| is_reused(member, it, &self.aliases))
-        };
+        let is_listed =
+            |member: &DiscoveredMember| own.instances.iter().any(|it| it.name == member.instance);
         if self.is_empty {
-            self.present.retain(is_kept);
+            let mut present = std::mem::take(&mut self.present);
+            present.retain(|member| {
+                is_listed(member)
+                    || !others.clone().any(|it| self.has_lost_address(member, service, [own, it]))
+            });
+            self.present = present;
         }
-        self.leaving.retain(|it| is_kept(&it.0));
+        self.leaving.retain(|(member, _)| {
+            is_listed(member)
+                || !others.clone().any(|it| is_reused(member, it, &self.aliases, |_| false))
+        });
+    }
+
+    /// Whether an instance in `listing` has taken the address of one of the last members. One that the pool selects has not,
+    /// until it is ready: it may be the same server under a new ID.
+    fn has_lost_address(
+        &self,
+        member: &DiscoveredMember,
+        service: &PoolService,
+        [own, listing]: [&Listing; 2],
+    ) -> bool {
+        is_reused(member, listing, &self.aliases, |occupant| {
+            let mut same =
+                own.instances.iter().filter(|it| it.name == occupant.name).chain([occupant]);
+            !self.has_others
+                && !self.held.contains(&occupant.name)
+                && same.any(|it| it.condition == Condition::NotReady && is_selected(service, it))
+        })
     }
 
     /// Removes the `stopped` instances, except those that are ready again in a listing from another node.
@@ -183,11 +206,7 @@ impl Members {
 
     /// The ready instances that fit into the pool. Notes why the others do not.
     fn usable(&mut self, service: &PoolService, listing: &Listing) -> Vec<DiscoveredMember> {
-        let selected = listing.instances.iter().filter(|it| {
-            // Consul ignores the case of tags.
-            let has = |tag: &String| it.tags.iter().any(|it| it.eq_ignore_ascii_case(tag));
-            it.service == service.service && service.tags.iter().all(has)
-        });
+        let selected = listing.instances.iter().filter(|it| is_selected(service, it));
         let (mut ready, others): (Vec<_>, Vec<_>) =
             selected.partition(|it| it.condition == Condition::Ready);
         let names = others.iter().filter_map(|it| {
@@ -304,14 +323,20 @@ impl Members {
 }
 
 /// Whether the member's clients would now reach another instance, which may be another team's.
-fn is_reused(member: &DiscoveredMember, listing: &Listing, aliases: &Aliases) -> bool {
+fn is_reused(
+    member: &DiscoveredMember,
+    listing: &Listing,
+    aliases: &Aliases,
+    is_exempt: impl Fn(&Instance) -> bool,
+) -> bool {
     let is_alias = |it: &Instance| aliases.get(&(member.address, it.name.clone())) == Some(&None);
-    let mut occupants = listing
-        .instances
-        .iter()
-        .filter(|it| it.occupies(member.address) && !is_alias(it))
-        .peekable();
-    occupants.peek().is_some() && occupants.all(|it| it.name != member.instance)
+    let occupants = || listing.instances.iter().filter(|it| it.occupies(member.address));
+    occupants().any(|it| !is_alias(it) && !is_exempt(it))
+        && occupants().all(|it| it.name != member.instance)
+}
+
+fn is_selected(service: &PoolService, instance: &Instance) -> bool {
+    instance.service == service.service && has_tags(&instance.tags, &service.tags)
 }
 
 #[cfg(test)]
@@ -411,6 +436,23 @@ mod tests {
         assert_eq!(after(&service, &[BOTH, &[], &[("b2", 1, NotReady)]]).1, "a2");
         assert_eq!(after(&service, &[BOTH, &[("a2", 2, Ready), ("b2", 1, Ready)]]).1, "a2");
         assert_eq!(after(&service, &[BOTH, &[("a3", 1, Ready)]]).1, "a3 a2-");
+    }
+
+    #[test]
+    fn the_last_member_is_kept_until_a_new_instance_at_its_address_is_ready() {
+        let (service, old) = (PoolService::new("s", "a"), &[("a1", 1, Ready)][..]);
+        for (new, expected) in [
+            (&[("a2", 1, NotReady)][..], "a1"),
+            (&[("a2", 1, Ready)], "a2"),
+            (&[("a2", 1, Maintenance)], ""),
+            (&[("a9", 1, NotReady)], ""),
+            (&[("a2", 1, NotReady), ("a3", 3, Ready)], "a3"),
+        ] {
+            let (mut members, _) = after(&service, &[old, &[], new]);
+            let new = listing(new);
+            members.remove_reused((&service, &new), &[&new].into_iter());
+            assert_eq!(names(&members), expected);
+        }
     }
 
     #[test]

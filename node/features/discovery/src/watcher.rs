@@ -326,7 +326,7 @@ impl Task {
             let others =
                 results.iter().filter(|(key, _)| key.0 == entry.feed.0 && **key != entry.feed);
             members.remove_reused(
-                listing,
+                (&entry.service, listing),
                 &others.filter_map(|(_, it)| it.0.as_ref()?.as_deref().ok()),
             );
         }

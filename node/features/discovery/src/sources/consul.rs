@@ -13,7 +13,7 @@ use tokio::time::sleep;
 
 use super::endpoint::{Endpoint, encoded, resolve};
 use super::{Outlet, QUERY_PAUSE, Query, RETRY_PAUSE};
-use crate::listing::{Condition, Instance, Listing, Location, instance_name};
+use crate::listing::{Condition, Instance, Listing, Location, has_tags, instance_name};
 
 /// How long Consul may hold a query. A server that hangs is noticed only after that.
 const WAIT: Duration = Duration::from_secs(10);
@@ -118,15 +118,19 @@ impl Client<'_> {
     }
 
     async fn instances(&mut self, service: &str, tags: &[String]) -> Result<Listing, Message> {
-        let tags: Vec<_> = tags.iter().map(|it| format!("tag={}&", encoded(it))).collect();
-        let target = format!("/v1/health/service/{}?{}", encoded(service), tags.concat());
+        let filters: Vec<_> = tags.iter().map(|it| format!("tag={}&", encoded(it))).collect();
+        let target = format!("/v1/health/service/{}?{}", encoded(service), filters.concat());
         let is_recent = self.vacated.values().any(|it| it.elapsed().as_secs() < 60);
         let mut entries: Vec<Entry> =
             self.blocking(&target, if is_recent { SHORT_WAIT } else { WAIT }).await?;
         self.note_departures(&entries);
         // Consul ignores the case of a service's name.
         entries.iter_mut().for_each(|it| service.clone_into(&mut it.service.name));
-        entries.extend(self.neighbors().await);
+        let is_other = |it: &Service| {
+            !it.name.eq_ignore_ascii_case(service)
+                || !has_tags(it.tags.as_deref().unwrap_or_default(), tags)
+        };
+        entries.extend(self.neighbors(is_other).await);
         let allows_loopback = self.spec.allow_loopback;
         let instances = stream::iter(entries).map(|it| it.into_instance(allows_loopback));
         let instances: Vec<_> = instances.buffered(NODE_MAX_COUNT).collect().await;
@@ -151,8 +155,8 @@ impl Client<'_> {
         }
     }
 
-    /// Everything that is registered on the nodes that instances have left, as entries of no service.
-    async fn neighbors(&self) -> Vec<Entry> {
+    /// The other registrations on the nodes that instances have left, as entries of no service.
+    async fn neighbors(&self, is_other: impl Fn(&Service) -> bool) -> Vec<Entry> {
         let queries = self.vacated.keys().map(|name| {
             let target = format!("/v1/catalog/node/{}?{}", encoded(name), self.datacenter());
             async move { self.endpoint.get::<Option<NodeServices>>(&target, Duration::ZERO).await }
@@ -167,7 +171,7 @@ impl Client<'_> {
                     service: Service { name: String::new(), ..it },
                     checks: None,
                 };
-                entries.extend(services.into_values().map(entry));
+                entries.extend(services.into_values().filter(&is_other).map(entry));
             }
         }
         entries

@@ -284,7 +284,15 @@ impl Members {
     }
 
     pub(crate) fn has_healthy(&self) -> bool {
-        !self.is_empty && self.present.iter().any(|it| !self.held.contains(&it.instance))
+        self.has_healthy_except(&BTreeSet::new())
+    }
+
+    /// `down` has the addresses that the pool's own checks have marked down.
+    pub(crate) fn has_healthy_except(&self, down: &BTreeSet<SocketAddr>) -> bool {
+        let serves = |it: &DiscoveredMember| {
+            !self.held.contains(&it.instance) && !down.contains(&it.address)
+        };
+        !self.is_empty && self.present.iter().any(serves)
     }
 
     pub(crate) fn last_known(&self) -> LastKnown {

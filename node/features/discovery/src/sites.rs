@@ -337,12 +337,15 @@ fn bypass(
         })
     };
     let is_used = |pool: &str| {
-        !config.referrers(&ResourceRef { kind: Kind::Pool, name: pool.to_owned() }).is_empty()
-            || is_canary(pool)
+        is_new
+            && !config
+                .referrers(&ResourceRef { kind: Kind::Pool, name: pool.to_owned() })
+                .is_empty()
+            || site.is_none() && is_canary(pool)
     };
     let pool = config.pools.iter().find(|pool| {
         (pool.name == service || pool.spec.services.iter().any(is_same))
-            && (is_new && is_used(&pool.name) || is_open && is_protected(&pool.name))
+            && (is_used(&pool.name) || is_open && is_protected(&pool.name))
     });
     let Some(pool) = pool else {
         // One engine can have several URLs.
@@ -363,7 +366,7 @@ fn bypass(
         ));
     };
     let resource = Message::resource(Kind::Pool, &pool.name);
-    Some(match is_new {
+    Some(match is_used(&pool.name) {
         true => message!(
             "discovery.service_in_use",
             "{resource} already uses its containers, so add the domain to that pool's site instead",

@@ -11,6 +11,7 @@ use ballast_balance::{DiscoveredMap, PoolDiscovered, PoolMap};
 use ballast_clock::now_ms;
 use ballast_model::discovery::{AVAILABLE_MAX_COUNT, DiscoveryStatus};
 use ballast_model::spec::site::rollout::RolloutState;
+use ballast_model::status::Health;
 use ballast_model::{Config, Kind, Message, PoolService, Protocol, Snapshot};
 use ballast_raft_store::ClusterKey;
 use tokio::sync::{Notify, mpsc, watch};
@@ -298,10 +299,15 @@ impl Task {
         let results = self.feeds.iter_mut().map(|(key, feed)| (key.clone(), feed.take(key)));
         let results: BTreeMap<_, _> = results.collect();
         self.recall(&results, now);
-        let healthy = self
-            .entries
-            .iter()
-            .filter(|it| it.1.members.as_ref().is_some_and(Members::has_healthy));
+        let pools = Arc::clone(&self.pools.borrow());
+        let healthy = self.entries.iter().filter(|((pool, _), entry)| {
+            let all = pools.get(pool).into_iter().flat_map(|it| it.members());
+            let down: BTreeSet<_> = all
+                .filter(|it| it.state.health.current() == Health::Down)
+                .map(|it| it.address)
+                .collect();
+            entry.members.as_ref().is_some_and(|it| it.has_healthy_except(&down))
+        });
         let healthy: Vec<_> = healthy.map(|it| it.0.clone()).collect();
         for (key, entry) in &mut self.entries {
             let Some((Some(result), is_changed)) = results.get(&entry.feed) else { continue };
@@ -335,7 +341,6 @@ impl Task {
         all.for_each(|it| it.add_occupants(&mut occupants));
         let all = self.entries.values_mut().flat_map(|it| &mut it.members);
         all.for_each(|it| it.note_aliases(&occupants, now));
-        let pools = Arc::clone(&self.pools.borrow());
         let ends = self.entries.iter_mut().filter_map(|((pool, _), entry)| {
             entry.members.as_mut()?.expire(now, |member| {
                 let mut all = pools.get(pool).into_iter().flat_map(|it| it.members());

@@ -17,7 +17,7 @@ use ballast_model::{
 use futures_util::future::join_all;
 use tokio::time::sleep;
 
-use super::{Part, claims, contested, pending, plan};
+use super::{Claims, Part, bypass, claims, contested, pending, plan};
 use crate::{Discovery, Watcher};
 
 /// Path below `/peer/v1/`.
@@ -63,12 +63,22 @@ async fn reconcile(app: &App, before: &Round) -> Round {
         let mut touched = snapshot.state.cluster.provisional.iter().flat_map(|it| it.touched());
         touched.any(|it| it.kind == ballast_model::Kind::DiscoverySource && it.name == *name)
     };
+    let has_members = |source: &String, pool: &str| {
+        let reported = reports.iter().flatten().filter(|it| it.name == *source);
+        reported.flat_map(|it| &it.services).any(|it| it.pool == pool && it.member_count > 0)
+    };
     let (now, mut unclaimed) = (Instant::now(), BTreeMap::new());
     let claims = claims(reports.iter().flatten());
     let contested = contested(config, &claims, &before.contested);
     let mut plan = plan(config, (&claims, &contested), |(service, part), delay_s| {
         let sources = config.pools.get(service).into_iter().flat_map(|it| &it.spec.services);
         if !sources.map(|it| &it.source).all(|it| is_read(it) && !is_unconfirmed(it)) {
+            return false;
+        }
+        if let Part::Source(source) = part
+            && has_members(source, service)
+            && may_stay(config, &claims, service, source)
+        {
             return false;
         }
         let key = (service.to_owned(), part.clone());
@@ -84,6 +94,15 @@ async fn reconcile(app: &App, before: &Round) -> Round {
         }
     }
     Round { unclaimed, contested }
+}
+
+/// Whether a source whose containers ask for no domain may serve a site that another source's containers ask for.
+pub(super) fn may_stay(config: &Config, claims: &Claims, service: &str, source: &str) -> bool {
+    let settings_of = |source: &str| config.discovery_sources.get(source)?.spec.sites.as_ref();
+    let mut claiming = claims.iter().filter(|it| it.0.service == service).map(|it| &it.1);
+    claiming.clone().all(|it| it != source)
+        && claiming.any(|it| settings_of(it) == settings_of(source))
+        && bypass((config, &config.guarded()), service, source).is_none()
 }
 
 /// Returns whether the log accepts entries. The next round repeats what has failed.
@@ -118,7 +137,7 @@ async fn fetch(app: &App, node_id: u64) -> Vec<DiscoveryStatus> {
 
 fn statuses(watcher: Option<&Watcher>) -> Vec<DiscoveryStatus> {
     let all = watcher.map(Watcher::statuses).unwrap_or_default().into_iter();
-    all.map(|it| DiscoveryStatus { available: Vec::new(), services: Vec::new(), ..it }).collect()
+    all.map(|it| DiscoveryStatus { available: Vec::new(), ..it }).collect()
 }
 
 pub(crate) fn peer_router(watcher: Option<Arc<Watcher>>) -> Router {

@@ -114,6 +114,12 @@ fn a_container_on_another_engine_does_not_publish_a_pool_that_a_protected_site_u
         assert_eq!(refusals, ["discovery.service_protected"; 2]);
         assert_eq!(domains(&after, "blog"), "");
         assert_eq!(after.pools.get("blog").unwrap().spec.services, [PoolService::new("a", "blog")]);
+        assert!(!task::may_stay(&after, &parse(&["b blog new.test"]), "blog", "a"));
+    }
+    for (claim, stays) in
+        [("b blog blog.test", true), ("c blog x.c.test", false), ("b wiki wiki.test", false)]
+    {
+        assert_eq!(task::may_stay(&config, &parse(&[claim]), "blog", "a"), stays, "{claim}");
     }
 }
 
@@ -526,6 +532,14 @@ fn an_automatic_rollback_does_not_publish_containers_without_a_warning() {
     for state in [RolloutState::RolledBack, RolloutState::Aborted] {
         let ended = before.edited(&site(state), 2, 2).unwrap();
         assert_eq!(apply(&ended, &claims, true).1, ["discovery.service_in_use"]);
+        // The canary's pool is left from a site that labels had created.
+        let spec = json!({ "services": [{ "source": "a", "service": "next" }] });
+        let left = with(
+            &ended,
+            Kind::Pool,
+            json!({ "name": "next", "labels": own_labels(), "spec": spec }),
+        );
+        assert_eq!(apply(&left, &["a next next.test"], true).1, ["discovery.service_in_use"]);
     }
 
     let mut draft = before.sites.get("pay").unwrap().to_draft();

@@ -112,6 +112,11 @@ pub(crate) async fn delete(call: &Call, kind: Kind) -> Answer {
         return remove_node(call).await;
     }
     let edit = Edit::delete(kind, call.name()).only_if(call.precondition()?);
+    let snapshot = call.app.snapshot();
+    let config = &snapshot.state.config;
+    if config.resource(kind, call.name()).is_some_and(|it| call.scope().owns(it.labels())) {
+        call.app.features.iter().try_for_each(|it| it.check_deletion(config, &edit))?;
+    }
     let done = write::edit(call, vec![edit], Vec::new()).await?;
     Ok(done.note(failure::no_content()))
 }

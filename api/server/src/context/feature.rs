@@ -10,7 +10,7 @@ use axum::Router;
 use ballast_model::explain::ExplainReport;
 use ballast_model::plan::Warning;
 use ballast_model::status::{NodeReport, NodeStatus};
-use ballast_model::{AnyDraft, Config, Diagnostic, FieldErrors, Kind, State};
+use ballast_model::{AnyDraft, Config, Diagnostic, Edit, FieldErrors, Kind, State};
 use ballast_telemetry::Metrics;
 use futures_util::future::BoxFuture;
 use serde_json::Value;
@@ -71,6 +71,11 @@ pub trait Feature: Any + Send + Sync {
 
     /// Refuses a valid change that would do irreversible harm.
     fn check_change(&self, _before: &State, _after: &Config) -> Answer<()> {
+        Ok(())
+    }
+
+    /// Refuses the deletion of a single resource that needs a warning, because its response cannot have one.
+    fn check_deletion(&self, _config: &Config, _deletion: &Edit) -> Answer<()> {
         Ok(())
     }
 

@@ -29,7 +29,7 @@ use ballast_api::{Feature, TaskGroup};
 use ballast_model::discovery::DiscoveryStatus;
 use ballast_model::plan::Warning;
 use ballast_model::status::{NodeReport, NodeStatus};
-use ballast_model::{AnyDraft, Config, FieldErrors, Kind, State, message};
+use ballast_model::{AnyDraft, Config, Edit, FieldErrors, Kind, State, message};
 use ballast_telemetry::Metrics;
 use ballast_telemetry::prometheus::families;
 use futures_util::future::BoxFuture;
@@ -110,6 +110,15 @@ impl Feature for Discovery {
             site
         );
         Err(Failure::new(409, "not_able", "Managed by a controller", detail))
+    }
+
+    fn check_deletion(&self, config: &Config, deletion: &Edit) -> Answer<()> {
+        match sites::warnings::published_by(config, deletion, self.claims()) {
+            Some(detail) => {
+                Err(Failure::new(409, "not_able", "The deletion would publish a site", detail))
+            }
+            None => Ok(()),
+        }
     }
 
     fn warnings(&self, config: &Config, is_edited: Selector<'_>) -> Vec<Warning> {

@@ -207,6 +207,11 @@ fn a_change_that_frees_containers_warns_that_their_labels_will_publish_them() {
     let site = json!({ "domains": ["pay.example"], "virtual_servers": ["http"], "pool": "own" });
     let moved = with(&config, Kind::Site, json!({ "name": "pay", "spec": site }));
     assert!(warnings::published(&moved, &claims).is_some());
+    for (site, is_refused) in [("pay", true), ("bank", false)] {
+        let refusal =
+            warnings::published_by(&config, &Edit::delete(Kind::Site, site), claims.clone());
+        assert_eq!(refusal.is_some(), is_refused);
+    }
 }
 
 #[test]

@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 
 use ballast_api::context::feature::Selector;
+use ballast_model::discovery::SiteClaim;
 use ballast_model::plan::{Guarded, Warning};
 use ballast_model::spec::site::{ANY_DOMAIN, covers};
-use ballast_model::{Config, Kind, SiteSpec, message};
+use ballast_model::{Config, Edit, Kind, Message, PoolService, SiteSpec, message};
 
 use super::{Claims, bypass, is_customized, is_own, plan};
 
@@ -27,20 +28,51 @@ pub(crate) fn no_longer_allowed(config: &Config, source: &str) -> Option<Warning
 
 /// Warns of the sites that labels will create now, such as for containers that a protected site has stopped using.
 pub(crate) fn published(config: &Config, claims: &Claims) -> Option<Warning> {
-    let mut waiting =
-        claims.iter().filter(|it| config.sites.get(&it.0.service).is_none()).peekable();
-    waiting.peek()?;
-    let mut changes = plan(config, (claims, &BTreeSet::new()), |_, _| false).changes;
-    changes.retain(|service, _| config.sites.get(service).is_none());
-    let (claim, source) = waiting.find(|it| changes.contains_key(&it.0.service))?;
+    let ((claim, source), count) = new_sites(config, claims)?;
     let message = message!(
         "discovery.site_published",
         "container labels will now publish site {name} ({domain}), which has no protections (new sites: {count})",
         name = claim.service,
         domain = claim.domain,
-        count = changes.len()
+        count
     );
     Some(Warning::about("label_site_published", Kind::DiscoverySource, source, message))
+}
+
+/// Why `deletion` is refused, if labels would then publish containers that a pool has now.
+pub(crate) fn published_by(
+    config: &Config,
+    deletion: &Edit,
+    mut claims: Claims,
+) -> Option<Message> {
+    claims.retain(|(claim, source)| {
+        let claimed = PoolService::new(source, &claim.service);
+        let mut services = config.pools.iter().flat_map(|it| &it.spec.services);
+        config.sites.get(&claim.service).is_none_or(|it| !is_own(&it.labels))
+            && services.any(|it| config.is_same_service(it, &claimed))
+    });
+    if claims.is_empty() || new_sites(config, &claims).is_some() {
+        return None;
+    }
+    let after = config.edited(std::slice::from_ref(deletion), 0, 0).ok()?;
+    let ((claim, _), _) = new_sites(&after, &claims)?;
+    Some(message!(
+        "discovery.deletion_publishes",
+        "container labels would then publish service {service} as {domain}, without protections; remove ballast.domains from its \
+         containers first, or delete with `ballastctl apply --prune` if you want that site",
+        service = claim.service,
+        domain = claim.domain
+    ))
+}
+
+/// The claim of the first site that labels will create, and the number of such sites.
+fn new_sites<'a>(config: &Config, claims: &'a Claims) -> Option<(&'a (SiteClaim, String), usize)> {
+    let mut waiting =
+        claims.iter().filter(|it| config.sites.get(&it.0.service).is_none()).peekable();
+    waiting.peek()?;
+    let mut changes = plan(config, (claims, &BTreeSet::new()), |_, _| false).changes;
+    changes.retain(|service, _| config.sites.get(service).is_none());
+    Some((waiting.find(|it| changes.contains_key(&it.0.service))?, changes.len()))
 }
 
 /// Warns of the domains of sites from labels that belong to an edited team.

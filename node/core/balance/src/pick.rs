@@ -179,7 +179,10 @@ impl Pool {
         }
         candidates.select_groups(|_| true);
         candidates.ramp = Ramp::new(self.spec(), input);
-        let mut chosen = candidates.choose(state, input);
+        // Two attempts have failed. If several members are still starting, a third one would fail too.
+        let proven = Candidates { needs_response: true, ..candidates };
+        let chosen = if input.exclude.len() > 1 { proven.choose(state, input) } else { None };
+        let mut chosen = chosen.or_else(|| candidates.choose(state, input));
         if chosen.is_none() && candidates.ramp.take().is_some() {
             // Slow start may skip every member that can serve, so look again without it.
             chosen = candidates.choose(state, input);
@@ -269,6 +272,7 @@ impl Pool {
             priority_max: u32::MAX,
             ramp: None,
             has_trials: self.spec().outlier_ejection.is_some(),
+            needs_response: false,
         }
     }
 
@@ -375,6 +379,8 @@ struct Candidates<'a> {
     ramp: Option<Ramp>,
     /// Whether members that come back from an ejection get one request at a time.
     has_trials: bool,
+    /// Whether only members that have responded before can be chosen.
+    needs_response: bool,
 }
 
 impl<'a> Candidates<'a> {
@@ -420,6 +426,7 @@ impl<'a> Candidates<'a> {
         self.would_hold(index)
             && member.state.has_room()
             && !self.is_being_tried(index)
+            && (!self.needs_response || member.state.traffic.responded_at_ms() > 0)
             && self.ramp.is_none_or(|ramp| ramp.admits(member))
     }
 

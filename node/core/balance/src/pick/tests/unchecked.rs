@@ -92,3 +92,17 @@ fn members_that_replace_all_others_begin_together() {
     set_health(&pool, 0, Health::Up);
     assert_eq!(counts(&pool), [30, 30]);
 }
+
+#[test]
+fn a_third_attempt_goes_to_a_member_that_has_responded() {
+    for algorithm in ALGORITHMS {
+        let (pool, mut picker) = (pool(algorithm, &[1; 8]), Picker::new(1));
+        let mut third = || {
+            let input = PickInput { exclude: &[0, 1], ..picker.input() };
+            pool.pick(&mut PickState::default(), &input).unwrap().index
+        };
+        assert!(third() > 1, "none has responded yet");
+        pool.members()[5].state.begin(0).unwrap().responded(200, 500);
+        assert!((0..50).all(|_| third() == 5), "{algorithm:?}");
+    }
+}

@@ -15,13 +15,13 @@ use ballast_clock::now_ms;
 use ballast_model::check::{CheckFailure, FailedCheck};
 use ballast_model::spec::site::rollout::{RolloutSettings, RolloutState};
 use ballast_model::{
-    AnyDraft, Command, CommandBody, Config, Edit, EditAction, Kind, Origin, Outcome,
-    ProvisionalChange, ResourceRef,
+    AnyDraft, Command, CommandBody, Config, Kind, Origin, Outcome, ProvisionalChange, ResourceRef,
 };
 use ballast_raft_store::History;
 use tokio::time::sleep;
 
 use crate::analysis::{HANGING_MAX_S, Sample, Verdict, decide};
+use crate::narrowing::is_narrowed;
 use crate::obstacles::{self, Obstacle};
 use crate::periods::{self, Periods};
 
@@ -80,8 +80,8 @@ async fn check(app: &App, change: &ProvisionalChange) {
         let (periods, has_all_nodes) =
             periods::read(app, config, (resource, pools), (before, at_s)).await;
         has_all_reports &= has_all_nodes;
-        let mut edits = change.rollback_edits().iter().filter(|it| it.resource() == *resource);
-        let is_narrowed = edits.any(|it| is_narrowed(config, it));
+        let is_narrowed =
+            change.rollback_edits().iter().any(|it| is_narrowed(config, resource, it));
         sum.add(&periods.sample());
         measured.push((resource.clone(), Periods { is_narrowed, ..periods }));
     }
@@ -199,22 +199,6 @@ fn failed_rollouts(
         }));
     }
     periods
-}
-
-/// Whether the rollback `edit` would give a site or virtual server a domain, a virtual server or a socket that it now lacks.
-fn is_narrowed(config: &Config, edit: &Edit) -> bool {
-    let EditAction::Put { draft, .. } = &edit.action else { return false };
-    let lacks = |old: &[String], new: &[String]| old.iter().any(|it| !new.contains(it));
-    match &**draft {
-        AnyDraft::Site(old) => config.sites.get(&old.name).is_some_and(|new| {
-            lacks(&old.spec.domains, &new.spec.domains)
-                || lacks(&old.spec.virtual_servers, &new.spec.virtual_servers)
-        }),
-        AnyDraft::VirtualServer(old) => config.virtual_servers.get(&old.name).is_some_and(|new| {
-            old.spec.socket_spans().any(|span| new.spec.socket_spans().all(|it| it != span))
-        }),
-        _ => false,
-    }
 }
 
 /// The resources of a change, and all that use them. A change to the cluster's network affects every virtual server.

@@ -10,6 +10,7 @@ mod analysis;
 mod api;
 mod commits;
 mod controller;
+mod narrowing;
 mod obstacles;
 mod periods;
 mod problems;

@@ -55,7 +55,7 @@ pub(crate) struct Start {
     #[arg(long, value_name = "TIME", value_parser = duration_ms)]
     step_time: Option<u64>,
     /// Allowed increase of the error rate, in percentage points [default: 1]
-    #[arg(long, value_name = "PERCENT")]
+    #[arg(long, value_name = "PERCENT", value_parser = finite)]
     max_error_increase: Option<f64>,
     /// Allowed increase of the average response time, in percent [default: 50]
     #[arg(long, value_name = "PERCENT")]
@@ -90,6 +90,11 @@ fn stable_by(text: &str) -> Result<StableBy, String> {
         Some(("header", name)) => Ok(StableBy::Header(name.to_owned())),
         _ => Err("expected source, cookie:NAME or header:NAME".to_owned()),
     }
+}
+
+/// JSON has no infinity and no NaN, so the node would use its default instead.
+fn finite(text: &str) -> Result<f64, &'static str> {
+    text.parse().ok().filter(|it: &f64| it.is_finite()).ok_or("must be a number, such as 0.5")
 }
 
 impl Rollout {

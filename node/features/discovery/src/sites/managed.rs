@@ -23,7 +23,8 @@ pub(crate) fn keep(config: &Config, draft: &mut AnyDraft) {
             let (name, services) = (&draft.name, &mut draft.spec.services);
             let own = || pool.services.iter().filter(|it| it.service == *name);
             services.retain(|it| it.service != *name || own().any(|own| own.source == it.source));
-            for own in own() {
+            // A source without `sites` can be taken out, so that it can be deleted.
+            for own in own().filter(|it| has_sites(config, &it.source)) {
                 if !services.iter().any(|it| it.service == *name && it.source == own.source) {
                     services.push(own.clone());
                 }
@@ -36,7 +37,9 @@ pub(crate) fn keep(config: &Config, draft: &mut AnyDraft) {
 /// The pool of a service, if labels have created it and one of its sources still has `sites`.
 fn managed_pool<'a>(config: &'a Config, name: &str) -> Option<&'a PoolSpec> {
     let pool = &config.pools.get(name).filter(|it| is_own(&it.labels))?.spec;
-    let mut sources =
-        pool.services.iter().filter_map(|it| config.discovery_sources.get(&it.source));
-    sources.any(|it| it.spec.sites.is_some()).then_some(pool)
+    pool.services.iter().any(|it| has_sites(config, &it.source)).then_some(pool)
+}
+
+fn has_sites(config: &Config, source: &str) -> bool {
+    config.discovery_sources.get(source).is_some_and(|it| it.spec.sites.is_some())
 }

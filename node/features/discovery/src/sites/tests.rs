@@ -76,6 +76,19 @@ fn a_write_keeps_the_sources_that_labels_have_chosen_and_its_other_settings() {
 }
 
 #[test]
+fn a_source_without_sites_can_be_taken_out_of_a_pool() {
+    let (shared, _) = apply(&config(), &["a blog blog.test", "b blog blog.test"], true);
+    let retired = json!({ "name": "b", "spec": { "type": "docker", "url": "unix:///run/d.sock" } });
+    for (config, count) in [(&shared, 2), (&with(&shared, Kind::DiscoverySource, retired), 1)] {
+        let mut pool = shared.pools.get("blog").unwrap().to_draft();
+        pool.spec.services.truncate(1);
+        let mut draft = AnyDraft::Pool(pool);
+        managed::keep(config, &mut draft);
+        assert!(matches!(draft, AnyDraft::Pool(it) if it.spec.services.len() == count));
+    }
+}
+
+#[test]
 fn a_site_is_withdrawn_when_another_site_protects_its_containers() {
     let claims = ["a blog blog.test"];
     let (config, _) = apply(&config(), &claims, true);

@@ -59,6 +59,24 @@ async fn the_last_container_of_an_engine_leaves_when_it_is_removed() -> Result<(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Docker, Podman and root; run `cargo xtask discovery`"]
+async fn a_container_that_an_empty_engine_does_not_list_is_kept_only_until_it_stops() -> Result<()>
+{
+    let lab = Lab::loopback()?;
+    let podman = Podman::start(&lab.host("podman", 40)?)?;
+    let empty = Docker::start(&lab.host("docker", 41)?).await?;
+    let mut pair = Pair::start(&lab, json!({ "type": "docker", "url": podman.url() })).await?;
+    podman.run_origin("a", &["--label=ballast.service=shop"]).await?;
+    pair.expect_members(&["a"]).await?;
+    pair.file["discovery_sources"][0]["spec"]["url"] = empty.url().into();
+    pair.cluster.apply(&pair.file).await?;
+    pair.expect_problem("discovery_empty", Some("shop")).await?;
+    pair.expect_members(&["a"]).await?;
+    podman.run("rm --force --time=0 a").await?;
+    pair.expect_members(&[]).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs Docker and root; run `cargo xtask discovery`"]
 async fn containers_leave_when_docker_shuts_down_and_return_with_it() -> Result<()> {
     let lab = Lab::loopback()?;

@@ -67,19 +67,22 @@ pub(super) async fn watch(
         loop {
             let result = list(endpoint, source, &events, &mut names).await;
             let (mut stopped, ended) = (BTreeSet::new(), events.ended_of(&names));
-            if let Ok(listing) = &result {
-                kept = Kept::of(listing);
-                // An empty list removes no member, so only the events show that the engine's last container has gone.
-                // They count for nothing else, because a container may have started again during a gap in them.
-                if !listing.is_complete {
-                    stopped = ended;
+            match &result {
+                Ok(listing) if listing.is_complete => kept = Kept::of(listing),
+                // An empty list removes no member, so only events and probes show that the containers have gone. Events
+                // count for nothing else, because a container may have started again during a gap in them.
+                Ok(_) => {
+                    kept.require_connections();
+                    stopped.extend(kept.probe().await.into_iter().chain(ended));
                 }
-            } else {
-                stopped.extend(kept.probe().await);
-                stopped.extend(events.stopping_of(&names));
+                Err(_) => {
+                    stopped.extend(kept.probe().await);
+                    stopped.extend(events.stopping_of(&names));
+                }
             }
             // Docker sends some events before its list shows the change, so each is followed by a second list.
-            let pause = if result.is_ok() && !follows_event { LIST_INTERVAL } else { RETRY_PAUSE };
+            let is_settled = result.is_ok() && !follows_event && !kept.is_probing();
+            let pause = if is_settled { LIST_INTERVAL } else { RETRY_PAUSE };
             outlet.stopped.send_replace(stopped);
             outlet.send(result);
             sleep(QUERY_PAUSE).await;

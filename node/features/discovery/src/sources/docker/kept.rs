@@ -1,8 +1,9 @@
-//! Finds the containers that stop while their engine cannot be read, by connecting to them.
+//! Finds the containers that stop while their engine cannot be read or lists none, by connecting to them.
 //!
 //! An engine that starts again assigns addresses before it opens its API, so those of stopped containers must not be kept.
 //!
-//! Invariant: a container counts only if it has accepted a connection during this outage, so one without a TCP port never does.
+//! Invariant: while the engine cannot be read, a container counts only if it has accepted a connection since, so one without a
+//! TCP port never does.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -32,6 +33,18 @@ impl Kept {
     pub(super) fn of(listing: &Listing) -> Self {
         let served = listing.instances.iter().filter(|it| !it.service.is_empty());
         Self::new(served.filter_map(|it| Some((it.name.clone(), it.address(None, false).ok()?))))
+    }
+
+    /// Makes failed probes count for every container, because the engine no longer lists any.
+    pub(super) fn require_connections(&mut self) {
+        for (_, failure_count) in self.0.values_mut() {
+            failure_count.get_or_insert(0);
+        }
+    }
+
+    /// Whether the next probes may find that a container has stopped.
+    pub(super) fn is_probing(&self) -> bool {
+        self.0.values().any(|it| it.1.is_some_and(|it| it < FAILURE_MIN_COUNT))
     }
 
     /// Probes the containers once, and returns all that have stopped.
@@ -76,5 +89,8 @@ mod tests {
         assert_eq!(kept.probe().await, ["web"]);
         let _other = TcpListener::bind(address).await.unwrap();
         assert_eq!(kept.probe().await, ["web"]);
+        kept.require_connections();
+        assert_eq!((kept.probe().await.len(), kept.is_probing()), (1, true));
+        assert_eq!((kept.probe().await.len(), kept.is_probing()), (2, false));
     }
 }

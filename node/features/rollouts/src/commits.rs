@@ -74,7 +74,8 @@ async fn check(app: &App, change: &ProvisionalChange) {
     {
         let own = undone.iter().filter(|it| it.1.contains(resource)).map(|it| it.0.clone());
         let own = own.chain(rollouts.iter().filter(|it| it.0 == *resource).map(|it| it.1.clone()));
-        let before = periods::baseline(at_s, &own.collect::<Vec<_>>());
+        let created_ms = created_at_ms(earlier.as_ref().unwrap_or(config), resource);
+        let before = periods::baseline(created_ms / 1_000..at_s, &own.collect::<Vec<_>>());
         let pools = [earlier.as_ref().unwrap_or(config), config]
             .map(|it| obstacles::pools_of(it, resource));
         let (periods, has_all_nodes) =
@@ -150,6 +151,14 @@ async fn check(app: &App, change: &ProvisionalChange) {
         }
         Ok(_) => tracing::info!(change = index, "{note}"),
         Err(error) => tracing::warn!(change = index, %error, "cannot settle a change"),
+    }
+}
+
+/// 0 if `config` has no such site or virtual server.
+fn created_at_ms(config: &Config, ResourceRef { kind, name }: &ResourceRef) -> u64 {
+    match kind {
+        Kind::Site => config.sites.get(name).map_or(0, |it| it.created_at_ms),
+        _ => config.virtual_servers.get(name).map_or(0, |it| it.created_at_ms),
     }
 }
 

@@ -139,10 +139,10 @@ impl Periods {
     }
 }
 
-/// The period to compare with: the latest one before `at_s`, up to [`BEFORE_S`] long, in which no change was in effect that has
+/// The period to compare with: the latest one in a resource's `life`, up to [`BEFORE_S`] long, in which no change was in effect that has
 /// been rolled back. If all are shorter than [`RECENT_MIN_S`], the longest. `undone` has the times of those changes.
-pub(crate) fn baseline(at_s: u64, undone: &[Range<u64>]) -> Range<u64> {
-    let step_s = u64::from(SAMPLE_INTERVAL_S);
+pub(crate) fn baseline(life: Range<u64>, undone: &[Range<u64>]) -> Range<u64> {
+    let (at_s, step_s) = (life.end, u64::from(SAMPLE_INTERVAL_S));
     // The step in which a change was made or rolled back belongs to no period.
     let floor = |it: u64| it - it % step_s;
     let ends = undone
@@ -153,7 +153,7 @@ pub(crate) fn baseline(at_s: u64, undone: &[Range<u64>]) -> Range<u64> {
         let earlier = undone.iter().filter(|it| floor(it.start) < end);
         let start =
             earlier.map(|it| floor(it.end) + step_s).fold(end.saturating_sub(BEFORE_S), u64::max);
-        start.min(end)..end
+        start.max(floor(life.start)).min(end)..end
     });
     periods.max_by_key(|it| ((it.end - it.start).min(RECENT_MIN_S), it.end)).unwrap_or_default()
 }
@@ -323,9 +323,16 @@ mod tests {
 
     #[test]
     fn the_baseline_leaves_out_changes_that_were_rolled_back() {
-        assert_eq!(baseline(9_000, &[]), 8_700..9_000);
-        assert_eq!(baseline(9_000, &[8_000..8_100, 8_200..8_300]), 8_700..9_000);
-        assert_eq!(baseline(9_000, &[8_700..8_800, 8_900..8_960]), 8_810..8_900);
-        assert_eq!(baseline(9_000, &[8_700..8_880, 8_900..8_960]), 8_400..8_700);
+        assert_eq!(baseline(0..9_000, &[]), 8_700..9_000);
+        assert_eq!(baseline(0..9_000, &[8_000..8_100, 8_200..8_300]), 8_700..9_000);
+        assert_eq!(baseline(0..9_000, &[8_700..8_800, 8_900..8_960]), 8_810..8_900);
+        assert_eq!(baseline(0..9_000, &[8_700..8_880, 8_900..8_960]), 8_400..8_700);
+    }
+
+    #[test]
+    fn the_time_before_a_site_existed_is_no_baseline() {
+        let undone = [1_010..1_080, 1_100..1_200];
+        assert_eq!(baseline(0..1_240, &undone), 710..1_010);
+        assert_eq!(baseline(1_005..1_240, &undone), 1_210..1_240);
     }
 }

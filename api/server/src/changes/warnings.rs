@@ -139,7 +139,15 @@ pub(crate) fn of_write(
     plan.warn(node.warnings(after, &is_written));
     plan.warn(locations::own_fingerprint(app, after, &is_written));
     plan.warn(locations::shared_cookies(after, &is_written));
-    plan.warn(app.features.iter().flat_map(|it| it.warnings(after, &is_written)));
+    for feature in app.features.iter() {
+        let mut own = feature.warnings(after, &is_written);
+        if !own.is_empty() {
+            // This write has not caused what is true without it.
+            let earlier = feature.warnings(before, &|_, _| false);
+            own.retain(|it| !earlier.contains(it));
+        }
+        plan.warn(own);
+    }
     if matches!(kind, Kind::VirtualServer | Kind::Policy | Kind::Site) {
         plan.warn(crate::status::file_roots::warnings(node, after, is_written));
     }

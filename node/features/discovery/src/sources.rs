@@ -88,7 +88,7 @@ impl Source {
         };
         match self.resource.spec.kind {
             DiscoveryType::Consul => {
-                consul::watch(&endpoint, &self.resource.spec, &query, &outlet).await
+                consul::watch(&endpoint, &self.resource.spec, (&query, members), &outlet).await
             }
             _ => docker::watch(&endpoint, &self.resource, members, &outlet).await,
         }

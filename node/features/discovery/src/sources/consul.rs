@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
+use ballast_balance::DiscoveredMember;
 use ballast_model::spec::pool::dns::is_remote;
 use ballast_model::{DiscoverySourceSpec, Message, message};
 use futures_util::{StreamExt, stream};
@@ -89,16 +90,24 @@ struct Client<'a> {
     ready: BTreeSet<(String, String)>,
     /// When one of those was last missed on each node.
     vacated: BTreeMap<String, Instant>,
+    /// The members from before this client started, until the nodes of those that have left are known.
+    inherited: Vec<DiscoveredMember>,
 }
 
 pub(super) async fn watch(
     endpoint: &Endpoint,
     spec: &DiscoverySourceSpec,
-    query: &Query,
+    (query, inherited): (&Query, Vec<DiscoveredMember>),
     outlet: &Outlet,
 ) -> Infallible {
-    let mut client =
-        Client { endpoint, spec, index: 0, ready: BTreeSet::new(), vacated: BTreeMap::new() };
+    let mut client = Client {
+        endpoint,
+        spec,
+        index: 0,
+        ready: BTreeSet::new(),
+        vacated: BTreeMap::new(),
+        inherited,
+    };
     loop {
         let result = match query {
             Some((service, tags)) => client.instances(service, tags).await,
@@ -123,6 +132,7 @@ impl Client<'_> {
         let is_recent = self.vacated.values().any(|it| it.elapsed().as_secs() < 60);
         let mut entries: Vec<Entry> =
             self.blocking(&target, if is_recent { SHORT_WAIT } else { WAIT }).await?;
+        self.find_inherited(&entries).await;
         self.note_departures(&entries);
         // Consul ignores the case of a service's name.
         entries.iter_mut().for_each(|it| service.clone_into(&mut it.service.name));
@@ -138,6 +148,26 @@ impl Client<'_> {
             .iter()
             .any(|it| matches!(it.location, Location::Shared(ip) if ip.is_loopback()));
         Ok(Listing { instances, is_local, ..Listing::default() })
+    }
+
+    /// Finds the nodes of the inherited members that are not in `entries`, so that the reuse of their ports is still noticed.
+    async fn find_inherited(&mut self, entries: &[Entry]) {
+        if self.inherited.is_empty() {
+            return;
+        }
+        let listed: BTreeSet<_> = entries.iter().map(Entry::instance_name).collect();
+        self.inherited.retain(|it| !listed.contains(&it.instance));
+        let target = format!("/v1/catalog/nodes?{}", self.datacenter());
+        if !self.inherited.is_empty()
+            && let Ok((nodes, _)) = self.endpoint.get::<Vec<Node>>(&target, Duration::ZERO).await
+        {
+            let members = std::mem::take(&mut self.inherited);
+            let own = nodes.into_iter().filter(|node| {
+                let (part, ip) = (format!(".{}.", node.name), node.address.parse());
+                members.iter().any(|it| it.instance.contains(&part) || ip == Ok(it.address.ip()))
+            });
+            self.ready.extend(own.map(|it| (it.name, String::new())));
+        }
     }
 
     fn note_departures(&mut self, entries: &[Entry]) {
@@ -207,6 +237,11 @@ impl Client<'_> {
 }
 
 impl Entry {
+    fn instance_name(&self) -> String {
+        let place = format!("{}.{}", self.node.name, self.node.datacenter);
+        instance_name(&self.service.id, place.trim_end_matches('.'))
+    }
+
     /// Its condition and weight. As in Consul's DNS, a warning only changes the weight.
     fn condition(&self) -> (Condition, u16) {
         let checks = || self.checks.iter().flatten();
@@ -228,7 +263,7 @@ impl Entry {
     }
 
     async fn into_instance(self, allows_loopback: bool) -> Instance {
-        let (condition, weight) = self.condition();
+        let (name, (condition, weight)) = (self.instance_name(), self.condition());
         let Self { node, service, .. } = self;
         let host = if service.address.is_empty() { &node.address } else { &service.address };
         let location = match resolve(host).await {
@@ -245,10 +280,7 @@ impl Entry {
             Err(why) => Location::Unknown(why),
         };
         Instance {
-            name: instance_name(
-                &service.id,
-                format!("{}.{}", node.name, node.datacenter).trim_end_matches('.'),
-            ),
+            name,
             service: service.name,
             tags: service.tags.unwrap_or_default(),
             condition,

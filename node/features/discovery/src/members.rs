@@ -71,6 +71,17 @@ impl Members {
         Self { present, ..Self::default() }
     }
 
+    /// Accepts as aliases the `others` that have been members at the same addresses as its own.
+    pub(crate) fn with_aliases<'a>(
+        mut self,
+        others: impl Iterator<Item = &'a DiscoveredMember>,
+    ) -> Self {
+        let own: BTreeSet<_> = self.present.iter().map(|it| it.address).collect();
+        let shared = others.filter(|it| !it.is_leaving && own.contains(&it.address));
+        self.aliases.extend(shared.map(|it| ((it.address, it.instance.clone()), None)));
+        self
+    }
+
     pub(crate) fn update(&mut self, service: &PoolService, listing: &Listing, now: Instant) {
         let mut found = self.usable(service, listing);
         let condition = |member: &DiscoveredMember| {
@@ -474,6 +485,12 @@ mod tests {
             members.update(&service, &listing(&[("b1", 1, Ready)]), start + shared_time);
             assert_eq!(members.all().len(), member_count);
         }
+        let both = [("a", "a1"), ("b", "b1")].map(|(service, name)| {
+            after(&PoolService::new("s", service), &[&[(name, 1, Ready)]]).0.all()
+        });
+        let mut reloaded = Members::remembered(both[0].clone()).with_aliases(both.iter().flatten());
+        reloaded.update(&service, &listing(&[("b1", 1, Ready)]), start);
+        assert_eq!(names(&reloaded), "a1");
     }
 
     #[test]

@@ -476,7 +476,11 @@ fn inherit(published: &DiscoveredMap, pool: &str, service: &PoolService) -> Opti
     let found =
         published.get(pool).into_iter().chain(published.values()).find_map(|it| it.get(&key))?;
     let present = found.iter().filter(|it| !it.is_leaving);
-    Some(Members::remembered(present.take(service.instance_max_count as usize).cloned().collect()))
+    let present = present.take(service.instance_max_count as usize).cloned().collect();
+    Some(
+        Members::remembered(present)
+            .with_aliases(published.values().flat_map(|it| it.values().flatten())),
+    )
 }
 
 /// The pools that only promoted rollouts still refer to, each with the pool that has replaced it.

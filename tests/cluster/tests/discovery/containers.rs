@@ -336,3 +336,20 @@ async fn a_site_is_not_deleted_while_a_change_to_its_source_is_unconfirmed() -> 
     })
     .await
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Docker and root; run `cargo xtask discovery`"]
+async fn a_container_that_is_stopping_stays_out_after_a_reload() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let docker = Docker::start(&lab.host("docker", 40)?).await?;
+    let mut pair = Pair::start(&lab, json!({ "type": "docker", "url": docker.url() })).await?;
+    docker.run_origin("one", "shop").await?;
+    docker.run_origin("two", "shop").await?;
+    pair.expect_members(&["one", "two"]).await?;
+    // It counts as a stop signal, and the origin ignores it.
+    docker.run("kill --signal=WINCH one").await?;
+    pair.expect_members(&["two"]).await?;
+    pair.cluster.nodes[0].upgrade(LIMIT).await?;
+    docker.run_origin("three", "shop").await?;
+    pair.expect_members(&["three", "two"]).await
+}

@@ -51,10 +51,12 @@ pub(super) async fn watch(
 ) -> Infallible {
     let events = Events::default();
     let follow = async {
-        let mut has_gap = false;
+        // After a reload or an edit of the source, only earlier events show which containers are stopping.
+        let since_s = (ballast_clock::now_ms() / 1_000).saturating_sub(STOP_TIME.as_secs());
+        let (mut has_gap, mut since) = (false, format!("&since={since_s}"));
         loop {
             // Where a proxy refuses the stream, this loop causes a list at every attempt.
-            has_gap = events.follow(endpoint, has_gap).await.is_none();
+            has_gap = events.follow(endpoint, has_gap, &std::mem::take(&mut since)).await.is_none();
             sleep(RETRY_PAUSE).await;
         }
     };
@@ -134,8 +136,9 @@ async fn list(
 
 impl Events {
     /// Reads the stream of events. Returns none if it breaks, and so leaves a gap.
-    async fn follow(&self, endpoint: &Endpoint, has_gap: bool) -> Option<()> {
-        let target = format!("/events?filters={}", encoded(r#"{"type":["container","network"]}"#));
+    async fn follow(&self, endpoint: &Endpoint, has_gap: bool, since: &str) -> Option<()> {
+        let target =
+            format!("/events?filters={}{since}", encoded(r#"{"type":["container","network"]}"#));
         let opened = timeout(LIST_INTERVAL, endpoint.open(&target)).await;
         // A container that was stopped may have started again unseen, as it does when the engine restarts.
         if has_gap && matches!(opened, Ok(Ok(_))) {

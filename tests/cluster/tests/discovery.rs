@@ -1,6 +1,7 @@
 //! Service discovery against a real Consul, Docker and Podman.
 
 mod containers;
+mod departures;
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -542,19 +543,4 @@ async fn a_rollout_does_not_measure_members_that_were_kept_from_other_tags() -> 
     wait_for("several checks", LIMIT, has_waited).await?;
     ensure!(rollout().await.is_some_and(|it| it.state == RolloutState::Preparing));
     Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs Consul; run `cargo xtask discovery`"]
-async fn a_reused_port_is_noticed_after_a_reload() -> Result<()> {
-    let lab = Lab::loopback()?;
-    let (mut pair, consul, origins) = with_consul(&lab).await?;
-    deregister(&consul, "a").await?;
-    pair.expect_members(&["b"]).await?;
-    deregister(&consul, "b").await?;
-    pair.expect_problem("discovery_empty", Some("shop")).await?;
-    pair.cluster.nodes[0].upgrade(LIMIT).await?;
-    pair.expect_members(&["b"]).await?;
-    register(&consul, "payroll", "p", origins[1].http()).await?;
-    pair.expect_members(&[]).await
 }

@@ -36,6 +36,8 @@ pub(crate) struct Feed {
     pub(crate) latest: watch::Receiver<Latest>,
     /// See [`Outlet::stopped`].
     pub(crate) stopped: watch::Receiver<BTreeSet<String>>,
+    /// See [`InUse`](crate::sources::InUse).
+    pub(crate) members: watch::Sender<Vec<DiscoveredMember>>,
     has_failed: bool,
     last: Option<(Arc<Listing>, Instant)>,
     /// The node that `last` is from, if it is another, and whether it has been applied.
@@ -56,11 +58,13 @@ impl Feed {
         let outlet =
             Outlet { latest: sender, stopped: watch::Sender::default(), wake: Arc::clone(wake) };
         let stopped = outlet.stopped.subscribe();
-        task.spawn(source.clone().feed((query.clone(), members), keys.clone(), outlet));
+        let (members, in_use) = watch::channel(members);
+        task.spawn(source.clone().feed((query.clone(), in_use), keys.clone(), outlet));
         Self {
             source: source.clone(),
             latest,
             stopped,
+            members,
             has_failed: false,
             last: None,
             relayed: None,

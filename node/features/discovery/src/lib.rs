@@ -17,6 +17,7 @@ mod sites;
 mod sources;
 mod stored;
 mod token;
+mod unlisted;
 mod watcher;
 
 use std::sync::Arc;
@@ -131,7 +132,10 @@ impl Feature for Discovery {
         let revoked = revoked.flatten().chain(sites::warnings::given_to_teams(config, is_edited));
         let withdrawn = sites::warnings::withdrawn(config, is_edited).into_iter();
         let withdrawn = withdrawn.chain(sites::warnings::published(config, &self.claims()));
-        revoked.chain(withdrawn).chain(sites::warnings::unprotected(config, is_edited)).collect()
+        let feeds = self.watcher.as_ref().map(|it| it.feeds()).unwrap_or_default();
+        let warnings =
+            revoked.chain(withdrawn).chain(unlisted::warnings(config, &feeds, is_edited));
+        warnings.chain(sites::warnings::unprotected(config, is_edited)).collect()
     }
 
     fn report(&self, status: &mut NodeStatus) {

@@ -1,10 +1,10 @@
 //! What a source has reported, in a form that is the same for all types of sources.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
 use ballast_model::discovery::SiteClaim;
-use ballast_model::{Message, message};
+use ballast_model::{Message, PoolService, message};
 use serde::{Deserialize, Serialize};
 
 /// Most characters of each of the two parts of an instance's name.
@@ -15,13 +15,22 @@ const NAME_PART_MAX_CHARS: usize = 128;
 pub(crate) struct Listing {
     /// Instances of other services show which addresses have been reused.
     pub(crate) instances: Vec<Instance>,
-    /// The names of the source's services.
-    pub(crate) available: BTreeSet<String>,
+    /// The source's services, each with the tags that any of its instances has.
+    pub(crate) available: BTreeMap<String, BTreeSet<String>>,
     pub(crate) claims: BTreeSet<SiteClaim>,
     /// Whether an instance that is missing has certainly stopped. A catalog may only have lost or hidden it.
     pub(crate) is_complete: bool,
     /// Whether its addresses may reach something else from another node.
     pub(crate) is_local: bool,
+}
+
+impl Listing {
+    /// Whether `available` has the service with each of its tags, although perhaps not on the same instance.
+    pub(crate) fn may_have(&self, service: &PoolService) -> bool {
+        let mut same =
+            self.available.iter().filter(|it| it.0.eq_ignore_ascii_case(&service.service));
+        same.any(|(_, tags)| has_tags(&Vec::from_iter(tags.iter().cloned()), &service.tags))
+    }
 }
 
 /// A container, or a registration in Consul.

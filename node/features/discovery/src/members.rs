@@ -71,6 +71,11 @@ impl Members {
         Self { present, ..Self::default() }
     }
 
+    /// Continues the drains that a previous process has started.
+    pub(crate) fn with_leaving(self, leaving: Vec<(DiscoveredMember, Instant)>) -> Self {
+        Self { leaving, ..self }
+    }
+
     /// Accepts as aliases the `others` that have been members at the same addresses as its own.
     pub(crate) fn with_aliases<'a>(
         mut self,

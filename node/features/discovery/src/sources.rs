@@ -30,6 +30,9 @@ pub(crate) type Latest = Option<Result<Arc<Listing>, Message>>;
 /// A Consul service and its tags. None for the whole source.
 pub(crate) type Query = Option<(String, Vec<String>)>;
 
+/// The members that pools have from a feed, including those that are leaving.
+pub(crate) type InUse = watch::Receiver<Vec<DiscoveredMember>>;
+
 /// A source, and the certificate that is presented to it.
 #[derive(Clone)]
 pub(crate) struct Source {
@@ -72,10 +75,10 @@ impl Source {
             && (spec.socket_path().is_some() || !spec.published_ports)
     }
 
-    /// Watches `query` until the task is aborted. `members` are in use already.
+    /// Watches `query` until the task is aborted.
     pub(crate) async fn feed(
         self,
-        (query, members): (Query, Vec<DiscoveredMember>),
+        (query, members): (Query, InUse),
         keys: ClusterKey,
         outlet: Outlet,
     ) -> Infallible {

@@ -26,6 +26,8 @@ pub(crate) type Services = BTreeSet<(String, String)>;
 struct Document {
     /// By pool and service.
     pools: BTreeMap<String, BTreeMap<String, Vec<Instance>>>,
+    /// The members that have left and still have sessions, each with its pool and service.
+    leaving: Vec<(String, String, Instance)>,
     /// The services of sources that have local addresses.
     local: Services,
     removed: Removed,
@@ -47,10 +49,17 @@ pub(crate) fn load(state_dir: &Path, is_successor: bool) -> (DiscoveredMap, Remo
     for (pool, key) in document.local.iter().filter(|_| !is_successor) {
         document.pools.get_mut(pool).and_then(|it| it.remove(key));
     }
+    let leaving = document.leaving;
     let pools = document.pools.into_iter().map(|(pool, services)| {
-        let services =
-            services.into_iter().map(|(key, all)| (key, all.into_iter().map(member).collect()));
-        (pool, Arc::new(services.collect()))
+        let services = services.into_iter().map(|(key, all)| {
+            let leaving = leaving.iter().filter(|it| is_successor && it.0 == pool && it.1 == key);
+            let leaving =
+                leaving.map(|it| DiscoveredMember { is_leaving: true, ..member(it.2.clone()) });
+            let members = all.into_iter().map(member).chain(leaving).collect();
+            (key, members)
+        });
+        let services = Arc::new(services.collect());
+        (pool, services)
     });
     (Arc::new(pools.collect()), document.removed)
 }
@@ -77,6 +86,8 @@ fn write(state_dir: &Path, mut document: Document, pools: &DiscoveredMap) -> io:
         for (key, members) in services.iter() {
             let present = members.iter().filter(|it| !it.is_leaving).map(instance);
             document.pools.entry(pool.clone()).or_default().insert(key.clone(), present.collect());
+            let leaving = members.iter().filter(|it| it.is_leaving && !it.is_failing);
+            document.leaving.extend(leaving.map(|it| (pool.clone(), key.clone(), instance(it))));
         }
     }
     let mut file = tempfile::NamedTempFile::new_in(state_dir)?;

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use ballast_balance::{DiscoveredMap, PoolDiscovered, PoolMap};
 use ballast_clock::now_ms;
@@ -357,7 +357,7 @@ impl Task {
         let is_down = |source: &String| {
             let catalog = result(&(source.clone(), None));
             catalog.is_some_and(|it| {
-                !it.as_ref().is_ok_and(|it| it.available.iter().any(|it| it != "consul"))
+                !it.as_ref().is_ok_and(|it| it.available.keys().any(|it| it != "consul"))
             })
         };
         let (lacking, others): (Vec<_>, Vec<_>) =
@@ -400,10 +400,15 @@ impl Task {
     /// A pool whose members are unchanged keeps its `Arc`, so that it is not compiled again.
     fn publish_members(&self) {
         let mut pools = BTreeMap::<&String, PoolDiscovered>::new();
+        let mut in_use = BTreeMap::<_, Vec<_>>::new();
         for ((pool, key), entry) in &self.entries {
             if let Some(members) = &entry.members {
                 pools.entry(pool).or_default().insert(key.clone(), members.all());
+                in_use.entry(&entry.feed).or_default().extend(members.all());
             }
+        }
+        for (key, feed) in &self.feeds {
+            feed.members.send_replace(in_use.remove(key).unwrap_or_default());
         }
         self.members.send_if_modified(|published| {
             let mut is_changed = published.len() != pools.len();
@@ -434,7 +439,7 @@ impl Task {
                 Some(Ok(listing)) => {
                     status
                         .available
-                        .extend(listing.available.iter().take(AVAILABLE_MAX_COUNT).cloned());
+                        .extend(listing.available.keys().take(AVAILABLE_MAX_COUNT).cloned());
                     status.sites.extend(listing.claims.iter().cloned());
                 }
                 Some(Err(Message { text, key, .. })) => {
@@ -477,8 +482,11 @@ fn inherit(published: &DiscoveredMap, pool: &str, service: &PoolService) -> Opti
         published.get(pool).into_iter().chain(published.values()).find_map(|it| it.get(&key))?;
     let present = found.iter().filter(|it| !it.is_leaving);
     let present = present.take(service.instance_max_count as usize).cloned().collect();
+    let own = published.get(pool).and_then(|it| it.get(&key)).into_iter().flatten();
+    let until = Instant::now() + Duration::from_secs(service.drain_s.into());
     Some(
         Members::remembered(present)
+            .with_leaving(own.filter(|it| it.is_leaving).map(|it| (it.clone(), until)).collect())
             .with_aliases(published.values().flat_map(|it| it.values().flatten())),
     )
 }

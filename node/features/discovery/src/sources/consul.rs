@@ -2,31 +2,33 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use ballast_balance::DiscoveredMember;
 use ballast_model::spec::pool::dns::is_remote;
 use ballast_model::{DiscoverySourceSpec, Message, message};
 use futures_util::{StreamExt, stream};
+use hyper::HeaderMap;
 use serde::Deserialize;
-use serde::de::{DeserializeOwned, IgnoredAny};
+use serde::de::DeserializeOwned;
 use tokio::time::sleep;
 
 use super::endpoint::{Endpoint, encoded, resolve};
-use super::{Outlet, QUERY_PAUSE, Query, RETRY_PAUSE};
-use crate::listing::{Condition, Instance, Listing, Location, has_tags, instance_name};
+use super::{InUse, Outlet, QUERY_PAUSE, Query, RETRY_PAUSE};
+use crate::listing::{Condition, Instance, Listing, Location, instance_name};
+
+mod reuse;
+
+use reuse::Reuse;
 
 /// How long Consul may hold a query. A server that hangs is noticed only after that.
 const WAIT: Duration = Duration::from_secs(10);
-/// The same for a minute after an instance has left, and while the last members are kept. The reuse of their ports does not
-/// end the query.
+/// The same while a member's instance has left. The reuse of its address does not end the query.
 const SHORT_WAIT: Duration = Duration::from_secs(1);
-/// How long a node is checked for reused ports after an instance has left it, because that member may still have sessions.
-const VACATED_TIME: Duration = Duration::from_secs(600);
-/// Most of those nodes that are queried at once. Consul limits the connections of one client.
-const QUERY_MAX_COUNT: usize = 4;
-/// Most nodes that are checked for reused ports, and most concurrent lookups of host names.
-const NODE_MAX_COUNT: usize = 32;
+/// Most concurrent lookups of host names.
+const LOOKUP_MAX_COUNT: usize = 32;
+
+/// The tags of each service.
+type Catalog = BTreeMap<String, Option<BTreeSet<String>>>;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -36,7 +38,7 @@ struct Entry {
     checks: Option<Vec<Check>>,
 }
 
-#[derive(Clone, Deserialize)]
+#[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct Node {
     #[serde(rename = "Node")]
@@ -74,137 +76,70 @@ struct Check {
     status: String,
 }
 
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct NodeServices {
-    node: Node,
-    services: BTreeMap<String, Service>,
-}
-
 struct Client<'a> {
     endpoint: &'a Endpoint,
     spec: &'a DiscoverySourceSpec,
     /// The index of the last response, or 0 to get a response at once.
     index: u64,
-    /// The node and ID of each instance, when there last were ready ones.
-    ready: BTreeSet<(String, String)>,
-    /// When one of those was last missed on each node.
-    vacated: BTreeMap<String, Instant>,
-    /// The members from before this client started, until the nodes of those that have left are known.
-    inherited: Vec<DiscoveredMember>,
 }
 
 pub(super) async fn watch(
     endpoint: &Endpoint,
     spec: &DiscoverySourceSpec,
-    (query, inherited): (&Query, Vec<DiscoveredMember>),
+    (query, members): (&Query, InUse),
     outlet: &Outlet,
 ) -> Infallible {
-    let mut client = Client {
-        endpoint,
-        spec,
-        index: 0,
-        ready: BTreeSet::new(),
-        vacated: BTreeMap::new(),
-        inherited,
-    };
+    let (mut client, mut reuse) = (Client { endpoint, spec, index: 0 }, Reuse::default());
     loop {
         let result = match query {
-            Some((service, tags)) => client.instances(service, tags).await,
+            Some(query) => client.instances(query, &mut reuse).await,
             None => client.catalog().await,
         };
-        let pause = if result.is_ok() { QUERY_PAUSE } else { RETRY_PAUSE };
+        let is_read = result.is_ok();
         outlet.send(result);
-        sleep(pause).await;
+        sleep(if is_read { QUERY_PAUSE } else { RETRY_PAUSE }).await;
+        if let Some(query) = query.as_ref().filter(|_| is_read) {
+            let members = members.borrow().clone();
+            if reuse.search(&client, query, &members).await {
+                client.index = 0;
+            }
+        }
     }
 }
 
 impl Client<'_> {
     async fn catalog(&mut self) -> Result<Listing, Message> {
-        let all: BTreeMap<String, IgnoredAny> =
-            self.blocking("/v1/catalog/services?", WAIT).await?;
-        Ok(Listing { available: all.into_keys().collect(), ..Listing::default() })
+        let all: Catalog = self.blocking("/v1/catalog/services?", WAIT).await?;
+        let available = all.into_iter().map(|(name, tags)| (name, tags.unwrap_or_default()));
+        Ok(Listing { available: available.collect(), ..Listing::default() })
     }
 
-    async fn instances(&mut self, service: &str, tags: &[String]) -> Result<Listing, Message> {
+    async fn instances(
+        &mut self,
+        (service, tags): &(String, Vec<String>),
+        reuse: &mut Reuse,
+    ) -> Result<Listing, Message> {
         let filters: Vec<_> = tags.iter().map(|it| format!("tag={}&", encoded(it))).collect();
         let target = format!("/v1/health/service/{}?{}", encoded(service), filters.concat());
-        let is_recent = self.vacated.values().any(|it| it.elapsed().as_secs() < 60);
-        let mut entries: Vec<Entry> =
-            self.blocking(&target, if is_recent { SHORT_WAIT } else { WAIT }).await?;
-        self.find_inherited(&entries).await;
-        self.note_departures(&entries);
+        let entries =
+            self.blocking(&target, if reuse.is_searching() { SHORT_WAIT } else { WAIT }).await?;
         // Consul ignores the case of a service's name.
-        entries.iter_mut().for_each(|it| service.clone_into(&mut it.service.name));
-        let is_other = |it: &Service| {
-            !it.name.eq_ignore_ascii_case(service)
-                || !has_tags(it.tags.as_deref().unwrap_or_default(), tags)
-        };
-        entries.extend(self.neighbors(is_other).await);
-        let allows_loopback = self.spec.allow_loopback;
-        let instances = stream::iter(entries).map(|it| it.into_instance(allows_loopback));
-        let instances: Vec<_> = instances.buffered(NODE_MAX_COUNT).collect().await;
+        let mut instances = self.resolve(entries, service).await;
+        reuse.complete(&mut instances);
         let is_local = instances
             .iter()
             .any(|it| matches!(it.location, Location::Shared(ip) if ip.is_loopback()));
         Ok(Listing { instances, is_local, ..Listing::default() })
     }
 
-    /// Finds the nodes of the inherited members that are not in `entries`, so that the reuse of their ports is still noticed.
-    async fn find_inherited(&mut self, entries: &[Entry]) {
-        if self.inherited.is_empty() {
-            return;
-        }
-        let listed: BTreeSet<_> = entries.iter().map(Entry::instance_name).collect();
-        self.inherited.retain(|it| !listed.contains(&it.instance));
-        let target = format!("/v1/catalog/nodes?{}", self.datacenter());
-        if !self.inherited.is_empty()
-            && let Ok((nodes, _)) = self.endpoint.get::<Vec<Node>>(&target, Duration::ZERO).await
-        {
-            let members = std::mem::take(&mut self.inherited);
-            let own = nodes.into_iter().filter(|node| {
-                let (part, ip) = (format!(".{}.", node.name), node.address.parse());
-                members.iter().any(|it| it.instance.contains(&part) || ip == Ok(it.address.ip()))
-            });
-            self.ready.extend(own.map(|it| (it.name, String::new())));
-        }
-    }
-
-    fn note_departures(&mut self, entries: &[Entry]) {
-        let ready = entries.iter().filter(|it| it.condition().0 == Condition::Ready);
-        let ready: BTreeSet<_> =
-            ready.map(|it| (it.node.name.clone(), it.service.id.clone())).collect();
-        self.vacated.retain(|_, at| at.elapsed() < VACATED_TIME);
-        for (node, _) in self.ready.difference(&ready) {
-            if self.vacated.len() < NODE_MAX_COUNT || self.vacated.contains_key(node) {
-                self.vacated.insert(node.clone(), Instant::now());
-            }
-        }
-        if !ready.is_empty() {
-            self.ready = ready;
-        }
-    }
-
-    /// The other registrations on the nodes that instances have left, as entries of no service.
-    async fn neighbors(&self, is_other: impl Fn(&Service) -> bool) -> Vec<Entry> {
-        let queries = self.vacated.keys().map(|name| {
-            let target = format!("/v1/catalog/node/{}?{}", encoded(name), self.datacenter());
-            async move { self.endpoint.get::<Option<NodeServices>>(&target, Duration::ZERO).await }
+    /// The `entries` as instances of `service`.
+    async fn resolve(&self, entries: Vec<Entry>, service: &str) -> Vec<Instance> {
+        let allows_loopback = self.spec.allow_loopback;
+        let instances = stream::iter(entries).map(|mut entry| {
+            service.clone_into(&mut entry.service.name);
+            entry.into_instance(allows_loopback)
         });
-        let queries: Vec<_> = queries.collect();
-        let (mut responses, mut entries) =
-            (stream::iter(queries).buffered(QUERY_MAX_COUNT), Vec::new());
-        while let Some(Ok((found, _))) = responses.next().await {
-            for NodeServices { node, services } in found.into_iter() {
-                let entry = |it| Entry {
-                    node: node.clone(),
-                    service: Service { name: String::new(), ..it },
-                    checks: None,
-                };
-                entries.extend(services.into_values().filter(&is_other).map(entry));
-            }
-        }
-        entries
+        instances.buffered(LOOKUP_MAX_COUNT).collect().await
     }
 
     fn datacenter(&self) -> String {
@@ -222,18 +157,20 @@ impl Client<'_> {
             format!("{target}{}index={before}&wait={}s", self.datacenter(), wait.as_secs());
         let (value, headers) =
             self.endpoint.get(&target, if before == 0 { Duration::ZERO } else { wait }).await?;
-        let index =
-            headers.get("x-consul-index").and_then(|it| it.to_str().ok()?.parse::<u64>().ok());
-        let index = index.ok_or_else(|| {
-            message!(
-                "discovery.unexpected_response",
-                "the response is not what this type of source sends; check type and url"
-            )
-        })?;
+        let index = index_of(&headers)?;
         // The index goes back when Consul is restored from a snapshot.
         self.index = if index < before { 0 } else { index.max(1) };
         Ok(value)
     }
+}
+
+fn index_of(headers: &HeaderMap) -> Result<u64, Message> {
+    headers.get("x-consul-index").and_then(|it| it.to_str().ok()?.parse().ok()).ok_or_else(|| {
+        message!(
+            "discovery.unexpected_response",
+            "the response is not what this type of source sends; check type and url"
+        )
+    })
 }
 
 impl Entry {

@@ -5,7 +5,6 @@ use std::convert::Infallible;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use ballast_balance::DiscoveredMember;
 use ballast_model::{DiscoverySourceSpec, Message, Resource};
 use http_body_util::BodyExt;
 use serde_json::Value;
@@ -13,7 +12,7 @@ use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
 use super::endpoint::{Endpoint, encoded};
-use super::{Outlet, QUERY_PAUSE, RETRY_PAUSE};
+use super::{InUse, Outlet, QUERY_PAUSE, RETRY_PAUSE};
 use crate::listing::Listing;
 
 mod container;
@@ -46,21 +45,25 @@ struct Events {
 pub(super) async fn watch(
     endpoint: &Endpoint,
     source: &Resource<DiscoverySourceSpec>,
-    members: Vec<DiscoveredMember>,
+    members: InUse,
     outlet: &Outlet,
 ) -> Infallible {
     let events = Events::default();
     let follow = async {
         // After a reload or an edit of the source, only earlier events show which containers are stopping.
-        let since_s = (ballast_clock::now_ms() / 1_000).saturating_sub(STOP_TIME.as_secs());
-        let (mut has_gap, mut since) = (false, format!("&since={since_s}"));
+        let (mut has_gap, mut needs_earlier) = (false, true);
         loop {
             // Where a proxy refuses the stream, this loop causes a list at every attempt.
-            has_gap = events.follow(endpoint, has_gap, &std::mem::take(&mut since)).await.is_none();
+            has_gap = events.follow(endpoint, has_gap, &mut needs_earlier).await.is_none();
             sleep(RETRY_PAUSE).await;
         }
     };
     let list = async {
+        // Docker sends the earlier events right after it has opened the stream.
+        if timeout(RETRY_PAUSE, events.changed.notified()).await.is_ok() {
+            sleep(QUERY_PAUSE).await;
+        }
+        let members = members.borrow().clone();
         let (mut names, mut kept, mut follows_event) = (
             BTreeMap::new(),
             Kept::new(members.into_iter().map(|it| (it.instance, it.address))),
@@ -136,7 +139,14 @@ async fn list(
 
 impl Events {
     /// Reads the stream of events. Returns none if it breaks, and so leaves a gap.
-    async fn follow(&self, endpoint: &Endpoint, has_gap: bool, since: &str) -> Option<()> {
+    async fn follow(
+        &self,
+        endpoint: &Endpoint,
+        has_gap: bool,
+        needs_earlier: &mut bool,
+    ) -> Option<()> {
+        let since_s = (ballast_clock::now_ms() / 1_000).saturating_sub(STOP_TIME.as_secs());
+        let since = if *needs_earlier { format!("&since={since_s}") } else { String::new() };
         let target =
             format!("/events?filters={}{since}", encoded(r#"{"type":["container","network"]}"#));
         let opened = timeout(LIST_INTERVAL, endpoint.open(&target)).await;
@@ -146,6 +156,7 @@ impl Events {
         }
         self.changed.notify_one();
         let ((mut response, _connection), mut pending) = (opened.ok()?.ok()?, Vec::new());
+        *needs_earlier = false;
         while pending.len() < EVENT_MAX_BYTES {
             // A connection that has died without a trace is replaced.
             let Ok(frame) = timeout(LIST_INTERVAL * 12, response.body_mut().frame()).await else {

@@ -72,7 +72,8 @@ impl Container {
     ) {
         let service: String = self.label("ballast.service").chars().take(ENTRY_MAX_CHARS).collect();
         if !service.is_empty() {
-            listing.available.insert(service.clone());
+            let tags = listing.available.entry(service.clone()).or_default();
+            tags.extend(self.list("ballast.tags"));
         }
         for domain in self.list("ballast.domains").filter(|_| source.spec.sites.is_some()) {
             if listing.claims.len() < LABEL_DOMAIN_MAX_COUNT {

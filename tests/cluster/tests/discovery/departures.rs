@@ -1,0 +1,82 @@
+//! Members and services that Consul does not list.
+
+use anyhow::{Result, ensure};
+use ballast_model::api::ApplyReport;
+use ballast_test_support::Lab;
+use serde_json::json;
+
+use super::{LIMIT, Pair, deregister, register, with_consul};
+
+/// Whether the first node lists a member of this instance, even one that is draining.
+async fn expect_listed(pair: &Pair, id: &str, is_listed: bool) -> Result<()> {
+    let (what, prefix) = (format!("{id} to be listed: {is_listed}"), format!("{id}."));
+    let waited = pair.cluster.wait_for_status(&what, LIMIT, |status| {
+        let mut members = status.nodes[0].status.iter().flat_map(|it| &it.members);
+        members.any(|it| it.member.starts_with(&prefix)) == is_listed
+    });
+    waited.await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Consul; run `cargo xtask discovery`"]
+async fn a_reused_port_is_noticed_after_a_reload() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let (mut pair, consul, origins) = with_consul(&lab).await?;
+    deregister(&consul, "a").await?;
+    pair.expect_members(&["b"]).await?;
+    deregister(&consul, "b").await?;
+    pair.expect_problem("discovery_empty", Some("shop")).await?;
+    pair.cluster.nodes[0].upgrade(LIMIT).await?;
+    pair.expect_members(&["b"]).await?;
+    register(&consul, "payroll", "p", origins[1].http()).await?;
+    pair.expect_members(&[]).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Consul; run `cargo xtask discovery`"]
+async fn a_port_that_is_reused_under_another_consul_node_gets_no_clients() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let (pair, consul, origins) = with_consul(&lab).await?;
+    deregister(&consul, "a").await?;
+    pair.expect_members(&["b"]).await?;
+    deregister(&consul, "b").await?;
+    pair.expect_problem("discovery_empty", Some("shop")).await?;
+    // This registration has only its node's address.
+    let at = origins[1].http();
+    let service = json!({ "Service": "payroll", "Port": at.port() });
+    let body = json!({ "Node": "elsewhere", "Address": at.ip(), "Service": service });
+    consul.put("catalog/register", &body).await?;
+    expect_listed(&pair, "b", false).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Consul; run `cargo xtask discovery`"]
+async fn a_drain_continues_after_a_reload_until_the_port_is_reused() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let (mut pair, consul, origins) = with_consul(&lab).await?;
+    pair.file["pools"][0]["spec"]["services"][0]["drain_s"] = json!(3_600);
+    pair.cluster.apply(&pair.file).await?;
+    deregister(&consul, "a").await?;
+    pair.expect_members(&["b"]).await?;
+    pair.cluster.nodes[0].upgrade(LIMIT).await?;
+    register(&consul, "shop", "c", origins[2].http()).await?;
+    pair.expect_members(&["b", "c"]).await?;
+    expect_listed(&pair, "a", true).await?;
+    register(&consul, "payroll", "p", origins[0].http()).await?;
+    expect_listed(&pair, "a", false).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Consul; run `cargo xtask discovery`"]
+async fn a_tag_that_no_instance_has_causes_a_warning() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let (mut pair, _consul, _origins) = with_consul(&lab).await?;
+    let warns = |report: ApplyReport| {
+        report.plan.warnings.iter().any(|it| it.contains("finds no instance"))
+    };
+    pair.file["pools"][0]["spec"]["services"][0]["tags"] = json!(["prdo"]);
+    ensure!(warns(pair.cluster.apply(&pair.file).await?));
+    pair.file["pools"][0]["spec"]["services"][0]["tags"] = json!([]);
+    ensure!(!warns(pair.cluster.apply(&pair.file).await?));
+    Ok(())
+}

@@ -246,6 +246,9 @@ async fn a_label_does_not_publish_containers_that_a_rollback_would_protect_again
     podman
         .run_origin("a", &["--label=ballast.service=shop", "--label=ballast.domains=shop.test"])
         .await?;
+    pair.expect_problem("discovery_site_refused", Some("shop")).await?;
+    let refusal = pair.ctl("delete site staff").await.err().context("the site was deleted")?;
+    ensure!(format!("{refusal:#}").contains("would then publish service shop"), "{refusal:#}");
     let mut options = ballast_client::ApplyOptions::default();
     options.confirm_within_ms = Some(600_000);
     let change = pair.cluster.client().apply_with(&file("next"), &options).await?.value.index;

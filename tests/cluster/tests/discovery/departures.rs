@@ -1,6 +1,6 @@
-//! Members and services that Consul does not list.
+//! Instances that leave Consul or a pool.
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use ballast_model::api::ApplyReport;
 use ballast_test_support::Lab;
 use serde_json::json;
@@ -78,5 +78,24 @@ async fn a_tag_that_no_instance_has_causes_a_warning() -> Result<()> {
     ensure!(warns(pair.cluster.apply(&pair.file).await?));
     pair.file["pools"][0]["spec"]["services"][0]["tags"] = json!([]);
     ensure!(!warns(pair.cluster.apply(&pair.file).await?));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Consul; run `cargo xtask discovery`"]
+async fn the_last_instance_cannot_be_drained_although_it_has_two_members() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let (mut pair, consul, origins) = with_consul(&lab).await?;
+    deregister(&consul, "b").await?;
+    pair.expect_members(&["a"]).await?;
+    let second =
+        json!({ "source": "src", "service": "shop", "port": origins[0].host().free_port()? });
+    pair.file["pools"][0]["spec"]["services"] =
+        json!([{ "source": "src", "service": "shop" }, second]);
+    pair.cluster.apply(&pair.file).await?;
+    pair.expect_members(&["a", "a"]).await?;
+    let drained = pair.ctl(&format!("member drain shop {}", origins[0].http())).await;
+    let refusal = drained.err().context("the last instance was drained")?;
+    ensure!(format!("{refusal:#}").contains("would have no healthy member"), "{refusal:#}");
     Ok(())
 }

@@ -56,6 +56,8 @@ pub(crate) struct Reports<'a> {
     listeners: BTreeMap<&'a str, Vec<(&'a str, &'a ListenerStatus)>>,
     /// By pool.
     members: BTreeMap<&'a str, Vec<(&'a str, &'a MemberStatus)>>,
+    /// The weights that members have from their discovery sources, by pool and member.
+    weights: BTreeMap<(&'a str, &'a str), u16>,
     /// The traffic of all nodes together, by virtual server.
     traffic: BTreeMap<&'a str, VirtualServerStatus>,
     /// By virtual server: a node whose kernel should forward its packets, and why it does not where nobody serves it.
@@ -86,6 +88,11 @@ impl<'a> Reports<'a> {
             }
             for member in &node.members {
                 reports.members.entry(&member.pool).or_default().push((name, member));
+            }
+            for service in node.discovery.iter().flat_map(|it| &it.services) {
+                for (member, weight) in &service.weights {
+                    reports.weights.insert((&service.pool, member), *weight);
+                }
             }
             for server in &node.virtual_servers {
                 let sum = reports.traffic.entry(&server.name).or_default();
@@ -207,6 +214,10 @@ impl<'a> Reports<'a> {
         };
         let mut rows: Vec<_> = spec.members.iter().map(row).collect();
         rows.extend(seen.into_iter().filter_map(|(name, seen)| resolved(spec, name, seen)));
+        let weights: &BTreeMap<(&str, &str), u16> = &self.weights;
+        for row in &mut rows {
+            row.spec.weight = weights.get(&(pool, &row.name)).copied().unwrap_or(row.spec.weight);
+        }
         for row in rows.iter_mut().filter(|row| row.condition.serves()) {
             if self.failure(pool, &row.name).is_some() {
                 row.condition = Condition::Failing;

@@ -83,6 +83,7 @@ fn Found(name: String, pool: Memo<Option<Resource<PoolView>>>) -> impl IntoView 
         let subject = it.resource.as_ref().filter(|it| it.kind == Kind::Pool.singular());
         subject.is_some_and(|it| it.name == *stored.read_value())
             && (it.code.starts_with("adaptive_")
+                || it.code.starts_with("discovery_")
                 || matches!(
                     it.code.as_str(),
                     "member_failing" | "pool_failing" | "pool_fails_on_node"

@@ -482,6 +482,11 @@ impl Observed {
                 if !dns.is_empty() {
                     value["dns"] = json!(dns);
                 }
+                let services = status.discovery.iter().flat_map(|source| &source.services);
+                let services: Vec<_> = services.filter(|it| it.pool == name).collect();
+                if !services.is_empty() {
+                    value["services"] = json!(services);
+                }
                 value
             })),
             AnyResource::VirtualServer(_) => Some(per_node(&|status| {

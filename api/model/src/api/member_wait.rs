@@ -187,15 +187,16 @@ pub fn find_discovered(
     found
 }
 
-/// Whether `query` names `instance`, which is a container's name and short ID, or a Consul instance's ID and node.
+/// Whether `query` names `instance`, which is a container's name and short ID, or a Consul instance's ID, node and datacenter.
+/// A hash may follow. Only the container's name and the ID in Consul can have dots.
 fn names(query: &str, instance: &str) -> bool {
     let is_short_id = |it: &str| it.len() == 8 && it.bytes().all(|it| it.is_ascii_hexdigit());
-    query == instance
-        || match instance.rsplit_once('.') {
-            Some((container, id)) if is_short_id(id) => query == container,
-            // The name of a node can have dots.
-            _ => instance.strip_prefix(query).is_some_and(|it| it.starts_with('.')),
-        }
+    let unhashed = instance.rsplit_once(".h").filter(|it| is_short_id(it.1));
+    let Some((rest, last)) = unhashed.map_or(instance, |it| it.0).rsplit_once('.') else {
+        return query == instance;
+    };
+    let id = rest.rsplit_once('.').filter(|_| !is_short_id(last)).map(|it| it.0);
+    query == instance || query == rest || Some(query) == id
 }
 
 /// How another change has invalidated a wait for `member`, which was set to `state`. `pool` is its pool at present.

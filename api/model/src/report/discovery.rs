@@ -1,5 +1,7 @@
 //! What nodes see in discovery sources.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use crate::base::message::MessageKey;
@@ -52,6 +54,9 @@ pub struct ServiceStatus {
     /// members. They can be drained, so that they get no clients when they recover.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_ready: Vec<String>,
+    /// The members' weights by their names, unless they are 1.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub weights: BTreeMap<String, u16>,
     /// Number of healthy instances that cannot be used.
     pub ignored_count: usize,
     /// Why the first of them cannot be used, in English.

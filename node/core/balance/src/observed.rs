@@ -44,7 +44,8 @@ pub struct DiscoveredMember {
 }
 
 impl DiscoveredMember {
-    fn name(&self) -> String {
+    /// Its name in the pool.
+    pub fn name(&self) -> String {
         format!("{}@{}", self.instance, self.address)
     }
 

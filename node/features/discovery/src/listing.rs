@@ -7,7 +7,7 @@ use ballast_model::discovery::SiteClaim;
 use ballast_model::{Message, PoolService, message};
 use serde::{Deserialize, Serialize};
 
-/// Most characters of each of the two parts of an instance's name.
+/// Most characters of each part of an instance's name.
 const NAME_PART_MAX_CHARS: usize = 128;
 
 /// One successful response.
@@ -67,6 +67,8 @@ pub(crate) enum Location {
     Shared(IpAddr),
     /// Where each of its ports is published, by its number and whether it is UDP.
     Published(Vec<((u16, bool), SocketAddr)>),
+    /// It is on several networks, and the source does not say which to use.
+    Ambiguous,
     /// Why it has no usable address.
     Unknown(Message),
 }
@@ -92,6 +94,11 @@ impl Instance {
                     )
                 })
             }
+            Location::Ambiguous => Err(message!(
+                "discovery.several_networks",
+                "it is on several networks, so set network in the source; if it is a member already, it stays one only until it \
+                 or the node restarts"
+            )),
             Location::Unknown(why) => Err(why.clone()),
         }
     }
@@ -108,7 +115,7 @@ impl Instance {
                 Location::Own(ip) => *ip == address.ip(),
                 Location::Shared(_) => self.address(None, false).is_ok_and(|it| it == address),
                 Location::Published(all) => all.iter().any(|it| it.1 == address),
-                Location::Unknown(_) => false,
+                Location::Ambiguous | Location::Unknown(_) => false,
             }
     }
 }
@@ -118,18 +125,20 @@ pub(crate) fn has_tags(tags: &[String], wanted: &[String]) -> bool {
     wanted.iter().all(|tag| tags.iter().any(|it| it.eq_ignore_ascii_case(tag)))
 }
 
-/// Joins a Consul instance's ID and node, or a container's name and ID, with the characters that a member's name can have.
+/// Joins a Consul instance's ID with its node and datacenter, or a container's name with its ID, in the characters that a member's
+/// name can have. Only `name` keeps its dots, so that it can be told from the `suffixes`.
 /// If characters are lost, a hash is added. Instances with the same name would be drained together.
-pub(crate) fn instance_name(name: &str, suffix: &str) -> String {
-    let plain = |text: &str| -> String {
-        let is_plain = |it: char| it.is_ascii_alphanumeric() || "._-".contains(it);
+pub(crate) fn instance_name(name: &str, suffixes: &[&str]) -> String {
+    let plain = |text: &str, marks: &str| -> String {
+        let is_plain = |it: char| it.is_ascii_alphanumeric() || marks.contains(it);
         text.chars()
             .take(NAME_PART_MAX_CHARS)
             .map(|it| if is_plain(it) { it } else { '_' })
             .collect()
     };
-    let (joined, original) =
-        (format!("{}.{}", plain(name), plain(suffix)), format!("{name}.{suffix}"));
+    let suffix = suffixes.iter().map(|it| plain(it, "_-")).collect::<Vec<_>>().join(".");
+    let joined = format!("{}.{suffix}", plain(name, "._-"));
+    let original = format!("{name}.{}", suffixes.join("."));
     if joined == original {
         return joined;
     }

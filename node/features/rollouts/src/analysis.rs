@@ -186,6 +186,17 @@ impl Sample {
         canary as f64 > WAITING_SLACK_COUNT + 3.0 * usual + share * self.canary.request_count as f64
     }
 
+    /// The sample with up to `count` of the stable pool's errors charged to the canary instead.
+    ///
+    /// A request is counted when it ends. So when a step moves traffic, the stable pool still gets the slow failures of the
+    /// requests that it had before, while the same number of the canary's are yet to come.
+    pub(crate) fn with_errors_moved(&self, count: u64) -> Self {
+        let count = count.min(self.stable.error_count);
+        let moved = Counts { request_count: count, error_count: count, ..Counts::default() };
+        let stable = self.stable.combine(&moved, u64::saturating_sub);
+        Self { stable, canary: self.canary.combine(&moved, u64::saturating_add), ..*self }
+    }
+
     /// The evidence.
     pub(crate) fn comparison(&self) -> PoolComparison {
         let Self { duration_s, stable, canary } = *self;
@@ -231,10 +242,10 @@ impl Sample {
         )
     }
 
-    /// Whether most of the canary's responses exceed the limit even when it is applied to the stable pool's 90th percentile.
-    /// A few very slow responses can raise the stable pool's average enough to hide that.
+    /// Whether most of the canary's responses exceed the limit even when it is applied to the stable pool's 75th percentile.
+    /// Timeouts or long polls can raise the stable pool's average enough to hide that.
     fn is_mostly_slower(&self, increase_percent: u32) -> bool {
-        let bounds = self.stable.percentile_bucket(0.9).zip(self.canary.percentile_bucket(0.5));
+        let bounds = self.stable.percentile_bucket(0.75).zip(self.canary.percentile_bucket(0.5));
         let bounds = bounds.and_then(|(stable, canary)| {
             upper_bound_us(stable).zip(upper_bound_us(canary.checked_sub(1)?))
         });

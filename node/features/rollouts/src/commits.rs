@@ -304,8 +304,8 @@ mod tests {
         Period {
             counts: Counts { request_count, error_count, refused_count, ..Counts::default() },
             success_count,
-            cached_count: 0,
             sampled_s: 60,
+            ..Period::default()
         }
     }
 
@@ -334,6 +334,17 @@ mod tests {
                 Periods { before, after, duration_s: 60, is_narrowed }.has_collapsed(),
                 has_collapsed
             );
+        }
+    }
+
+    #[test]
+    fn connections_that_no_longer_get_any_data_fail_the_check() {
+        for (bytes, has_collapsed) in [([9_000, 0], true), ([9_000, 4_000], false), ([0, 0], false)]
+        {
+            let [before, after] =
+                bytes.map(|sent_bytes| Period { sent_bytes, ..minute([900, 0, 0]) });
+            let periods = Periods { before, after, duration_s: 60, is_narrowed: false };
+            assert_eq!(periods.has_collapsed(), has_collapsed);
         }
     }
 

@@ -13,7 +13,7 @@ use ballast_model::{
 use futures_util::future::join_all;
 use tokio::time::{MissedTickBehavior, interval};
 
-use crate::analysis::{HANGING_MAX_S, Sample, Verdict, decide_step, failure_alone};
+use crate::analysis::{HANGING_MAX_S, Sample, Verdict, decide, decide_step, failure_alone};
 use crate::windows::{Report, gather};
 use crate::{Rollouts, Site, rollouts};
 
@@ -99,8 +99,10 @@ fn next(rollout: &Rollout, report: &Report) -> Option<(Rollout, &'static str)> {
     } else {
         [report.waiting_counts, report.open_counts]
     };
+    let moved_count = report.inherited_count.saturating_sub(report.waiting_counts[0]);
     let must_wait =
-        unfinished.into_iter().any(|it| report.sample.awaits_responses(&rollout.settings, it));
+        unfinished.into_iter().any(|it| report.sample.awaits_responses(&rollout.settings, it))
+            || decide(&rollout.settings, &evidence.with_errors_moved(moved_count)) != Verdict::Pass;
     match verdict {
         _ if report.is_stable_down => None,
         _ if report.is_down => Some((rolled_back, "the canary had no available member")),
@@ -129,14 +131,10 @@ mod tests {
             let report = Report {
                 sample,
                 recent: sample,
-                incidents: Sample::default(),
-                earlier: Counts::default(),
                 is_ready: true,
-                is_down: false,
-                is_stable_down: false,
-                has_broken_member: false,
                 waiting_counts: [9, waiting_count],
                 open_counts: [9, waiting_count],
+                ..Report::default()
             };
             assert_eq!(next(&rollout, &report).is_some(), begins);
         }
@@ -153,17 +151,28 @@ mod tests {
             let report = Report {
                 sample,
                 recent: sample,
-                incidents: Sample::default(),
-                earlier: Counts::default(),
                 is_ready: true,
-                is_down: false,
-                is_stable_down: false,
-                has_broken_member: false,
-                waiting_counts: [0, 0],
                 open_counts: [0, open_count],
+                ..Report::default()
             };
             assert_eq!(next(&rollout, &report).is_some(), passes);
             assert!(next(&rollout, &Report { has_broken_member: true, ..report }).is_none());
+        }
+    }
+
+    #[test]
+    fn long_polls_from_before_a_step_do_not_excuse_the_canary() {
+        let mut rollout = Rollout::new(RolloutSettings::new("v2"), "v1").advanced();
+        rollout.settings.step_s = 20;
+        let [stable, canary] = [(358, 90), (253, 36)].map(|(request_count, error_count)| Counts {
+            request_count,
+            error_count,
+            ..Counts::default()
+        });
+        let sample = Sample { duration_s: 30, stable, canary };
+        for (inherited_count, passes) in [(0, true), (30, false)] {
+            let report = Report { sample, is_ready: true, inherited_count, ..Report::default() };
+            assert_eq!(next(&rollout, &report).is_some(), passes);
         }
     }
 }

@@ -51,6 +51,8 @@ pub(crate) struct Period {
     pub(crate) success_count: u64,
     /// Requests that the cache has served without asking a member.
     pub(crate) cached_count: u64,
+    /// What TCP or UDP clients have received. 0 for HTTP.
+    pub(crate) sent_bytes: u64,
     /// The time that the nodes have sampled, added up.
     pub(crate) sampled_s: u64,
 }
@@ -131,9 +133,14 @@ impl Periods {
         let is_new_and_refusing = before.counts.request_count == 0
             && after.counts.request_count as f64 >= EXPECTED_MIN_COUNT
             && after.success_count < after.counts.request_count / 2;
+        // A member that closes each connection without a response causes no error.
+        let is_mute = after.counts.request_count >= QUIET_MIN_COUNT
+            && before.sent_bytes >= before.counts.request_count.max(1)
+            && after.sent_bytes < after.counts.request_count;
         expected >= EXPECTED_MIN_COUNT && (after.success_count as f64) < least
             || self.is_narrowed && expected >= SILENT_MIN_COUNT && after.success_count == 0
             || is_new_and_refusing
+            || is_mute
             || has_stopped(|it| it.success_count)
             || has_stopped(|it| it.success_count.saturating_sub(it.counts.redirect_count))
     }
@@ -267,17 +274,17 @@ fn add_up(recorded: &Recorded, is_http: bool, has_step: impl Fn(usize) -> bool) 
             **it == FailureReason::NoMember
                 || Outcome::of_connection(0, Some(**it)) == Outcome::Failed
         };
-        let error_count = FailureReason::ALL
-            .iter()
-            .filter(is_error)
-            .map(|it| of(names::FAILURES, it.code()))
-            .sum();
+        let error_count =
+            FailureReason::ALL.iter().filter(is_error).map(|it| of(names::FAILURES, it.code()));
+        // A connection whose member hangs has no failure reason.
+        let error_count = error_count.sum::<u64>().max(sum(names::FAILED));
         let request_count = sum(names::CONNECTIONS_OPENED).max(error_count);
         let counts = Counts { request_count, error_count, ..Counts::default() };
         return Period {
             counts,
             success_count: request_count - error_count,
             cached_count: 0,
+            sent_bytes: sum(names::SENT_BYTES),
             sampled_s,
         };
     }
@@ -304,7 +311,7 @@ fn add_up(recorded: &Recorded, is_http: bool, has_step: impl Fn(usize) -> bool) 
         sum_us: of(names::LATENCY, names::SUM),
     };
     let cached_count = of(names::CACHE, "hit") + of(names::CACHE, "stale");
-    Period { counts, success_count, cached_count, sampled_s }
+    Period { counts, success_count, cached_count, sent_bytes: 0, sampled_s }
 }
 
 #[cfg(test)]

@@ -43,6 +43,8 @@ struct Window {
     /// The names of the stable pool and the canary.
     pools: [String; 2],
     opened: Mark,
+    /// The requests that were waiting for the stable pool at that time.
+    inherited_count: u64,
     /// The start of the recent period, and the mark that replaces it when that is [`RECENT_S`] old.
     recent: [Mark; 2],
     /// The start of the current slice.
@@ -69,7 +71,7 @@ impl Mark {
 }
 
 /// What one node, or all of them, have seen of a step.
-#[derive(Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Report {
     pub(crate) sample: Sample,
     /// The last one to two minutes of `sample`.
@@ -98,6 +100,9 @@ pub(crate) struct Report {
     /// The same, with the responses that have begun but not ended.
     #[serde(default)]
     pub(crate) open_counts: [u64; 2],
+    /// The requests that were waiting for the stable pool when the step began.
+    #[serde(default)]
+    pub(crate) inherited_count: u64,
 }
 
 impl Windows {
@@ -124,7 +129,16 @@ impl Windows {
                 let pools = [rollout.stable_pool.clone(), pool.clone()];
                 let opened = self.mark(&pools);
                 let (incidents, version) = (Sample::default(), (revision, members));
-                Window { pools, opened, recent: [opened; 2], slice: opened, incidents, version }
+                let inherited_count = self.members(&pools[0]).iter().map(waiting_count).sum();
+                Window {
+                    pools,
+                    opened,
+                    inherited_count,
+                    recent: [opened; 2],
+                    slice: opened,
+                    incidents,
+                    version,
+                }
             });
             if window.slice.at.elapsed().as_secs() >= SLICE_S {
                 let now = self.mark(&window.pools);
@@ -141,7 +155,8 @@ impl Windows {
     /// None if this node has not seen the step begin.
     fn report(&self, step: &Step) -> Option<Report> {
         let open = self.lock();
-        let Window { pools, opened, recent, slice, incidents, .. } = open.get(step)?;
+        let Window { pools, opened, inherited_count, recent, slice, incidents, .. } =
+            open.get(step)?;
         let ([stable, canary], now, mut incidents) = (pools, self.mark(pools), *incidents);
         incidents.add_if_incident(&now.since(slice));
         let serves = |pool: &str| {
@@ -167,6 +182,7 @@ impl Windows {
             recent: now.since(&recent[0]),
             incidents,
             earlier: opened.counts[0],
+            inherited_count: *inherited_count,
             is_ready: is_ready && !overlaps && !is_outdated,
             is_down: !is_ready && serves(stable) && !self.is_failing(stable),
             is_stable_down: serves(canary) && !serves(stable),
@@ -264,6 +280,7 @@ pub(crate) async fn gather(app: &App, site: &Site, rollout: &Rollout) -> Option<
         all.waiting_counts =
             [0, 1].map(|i| all.waiting_counts[i].saturating_add(other.waiting_counts[i]));
         all.open_counts = [0, 1].map(|i| all.open_counts[i].saturating_add(other.open_counts[i]));
+        all.inherited_count = all.inherited_count.saturating_add(other.inherited_count);
         all.is_down |= other.is_down;
         all.has_broken_member |= other.has_broken_member;
         all.is_stable_down |= other.is_stable_down;

@@ -99,3 +99,50 @@ async fn the_last_instance_cannot_be_drained_although_it_has_two_members() -> Re
     ensure!(format!("{refusal:#}").contains("would have no healthy member"), "{refusal:#}");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Consul; run `cargo xtask discovery`"]
+async fn an_instance_does_not_return_while_consul_replays_its_log() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let (pair, mut consul, _origins) = with_consul(&lab).await?;
+    // These writes make the part of the log in which `a` is registered long.
+    let keys = (0..60).map(|it| json!({ "KV": { "Verb": "set", "Key": format!("k{it}") } }));
+    let keys = json!(keys.collect::<Vec<_>>());
+    for _ in 0..200 {
+        consul.put("txn", &keys).await?;
+    }
+    deregister(&consul, "a").await?;
+    pair.expect_members(&["b"]).await?;
+    pair.cluster
+        .apply(&json!({ "pools": [{ "name": "late", "spec": pair.file["pools"][0]["spec"] }] }))
+        .await?;
+    consul.process.kill()?;
+    pair.expect_problem("discovery_failing", Some("cannot connect")).await?;
+    consul.resume().await?;
+    pair.expect_problem("discovery_failing", None).await?;
+    // Had it returned, it would be draining in this pool too.
+    let status = pair.cluster.status().await?;
+    let members = status.nodes.iter().flat_map(|it| &it.status).flat_map(|it| &it.members);
+    let late: Vec<_> = members.filter(|it| it.pool == "late").map(|it| &it.member).collect();
+    ensure!(late.len() == 2 && late.iter().all(|it| it.starts_with("b.")), "{late:?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Consul; run `cargo xtask discovery`"]
+async fn a_failed_instance_is_kept_until_another_service_works_at_its_address() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let (pair, consul, origins) = with_consul(&lab).await?;
+    register(&consul, "metrics", "m", origins[1].http()).await?;
+    // A check with a TTL starts as critical.
+    for id in ["m", "a", "b"] {
+        let check = json!({ "Name": id, "ServiceID": id, "TTL": "1h" });
+        consul.put("agent/check/register", &check).await?;
+    }
+    pair.expect_problem("discovery_empty", Some("shop")).await?;
+    register(&consul, "payroll", "p", origins[0].http()).await?;
+    expect_listed(&pair, "a", false).await?;
+    pair.expect_members(&["b"]).await?;
+    consul.put("agent/check/pass/m", &json!(null)).await?;
+    expect_listed(&pair, "b", false).await
+}

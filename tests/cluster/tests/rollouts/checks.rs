@@ -10,7 +10,7 @@ use ballast_test_support::wait::{wait_for, wait_for_some};
 use ballast_test_support::{Cluster, Lab};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
+use tokio::net::{TcpListener, TcpStream};
 
 use super::{LIMIT, Shop};
 
@@ -273,5 +273,37 @@ async fn a_check_does_not_compare_with_the_time_of_an_aborted_rollout() -> Resul
     .await?;
     // The site had traffic only during the rollout.
     ensure!(failure.parameters["before"]["request_count"] == 0, "{}", failure.message);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_check_counts_the_tcp_connections_whose_member_hangs() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let cluster = Cluster::one_node(&lab).await?;
+    let host = cluster.nodes[0].host();
+    // The kernel accepts its connections, and nothing reads them.
+    let (hung, port) = (TcpListener::bind((host.ip(), 0)).await?, host.free_port()?);
+    let member = json!({ "address": host.ip(), "port": hung.local_addr()?.port() });
+    let server =
+        json!({ "protocol": "tcp", "addresses": [host.ip()], "ports": [port], "pool": "db" });
+    let file = json!({
+        "pools": [{ "name": "db", "spec": { "members": [member] } }],
+        "virtual_servers": [{ "name": "db", "spec": server }],
+    });
+    let (client, mut options) = (cluster.client(), ballast_client::ApplyOptions::default());
+    (options.confirm_within_ms, options.write.auto_confirm) = (Some(600_000), true);
+    client.apply_with(&file, &options).await?;
+    let give_up = async || -> Result<()> {
+        let mut stream = TcpStream::connect(host.socket(port)).await?;
+        stream.write_all(b"hello").await?;
+        Ok(tokio::time::timeout(Duration::from_secs(2), stream.read_u8()).await?.map(drop)?)
+    };
+    wait_for("the rollback", LIMIT, async || {
+        let _failed = tokio::join!(give_up(), give_up());
+        client.unconfirmed().await.is_ok_and(|it| it.is_empty())
+    })
+    .await?;
+    let problems = client.status().await?.problems;
+    ensure!(problems.iter().any(|it| it.contains("more requests to")), "{problems:?}");
     Ok(())
 }

@@ -1,6 +1,7 @@
 //! The members of a pool, as each node sees them.
 
 use ballast_client::tolerant;
+use ballast_model::discovery::ServiceStatus;
 use ballast_model::status::{DnsStatus, MemberStatus};
 use ballast_model::words::counted;
 use ballast_model::{DnsMember, PoolSpec};
@@ -26,6 +27,8 @@ struct ObservedByNode {
     members: Vec<MemberStatus>,
     #[serde(default)]
     dns: Vec<DnsStatus>,
+    #[serde(default)]
+    services: Vec<ServiceStatus>,
 }
 
 /// Without a status, the members are shown as declared.
@@ -166,7 +169,12 @@ fn discovered(spec: &PoolSpec, observed: &Observed, table: &mut Table) {
     let all =
         || observed.nodes.iter().flat_map(|node| node.members.iter().map(move |it| (node, it)));
     for (node, seen) in all().filter(|(_, it)| spec.identity_of(&it.member) != it.member) {
-        table.row(undeclared(&node.node, seen));
+        let mut row = undeclared(&node.node, seen);
+        if !node.services.is_empty() {
+            let weight = node.services.iter().find_map(|it| it.weights.get(&seen.member));
+            row[2] = weight.unwrap_or(&1).to_string().into();
+        }
+        table.row(row);
     }
     for absent in spec.discovered_states.iter().filter(|state| {
         all().all(|(_, it)| spec.identity_of(&it.member) != spec.identity_of(&state.member))

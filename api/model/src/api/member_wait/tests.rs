@@ -108,5 +108,7 @@ fn a_member_is_not_idle_until_old_processes_were_counted_after_the_change() {
 fn a_container_is_named_only_by_its_whole_name() {
     assert!(names("app", "app.0a1b2c3d") && names("app.canary", "app.canary.0a1b2c3d"));
     assert!(!names("app", "app.canary.0a1b2c3d"));
-    assert!(names("app", "app.node1.example.com") && !names("app", "app-2.node1"));
+    assert!(names("app", "app.n1.dc1") && names("app.n1", "app.n1.dc1"));
+    assert!(names("app.2", "app.2.n1.dc1") && !names("app", "app.2.n1.dc1"));
+    assert!(names("app", "app.n1_example_com.dc1.h0a1b2c3d"));
 }

@@ -63,9 +63,11 @@ fn status_of(kind: Kind, features: &Features) -> Option<Value> {
             "properties": { "report": nullable(schema("NodeStatus")), "error": error() },
         }),
         Kind::Policy => policy(),
-        Kind::Pool => {
-            per_node(json!({ "members": list("MemberStatus"), "dns": list("DnsStatus") }))
-        }
+        Kind::Pool => per_node(json!({
+            "members": list("MemberStatus"),
+            "dns": list("DnsStatus"),
+            "services": list("ServiceStatus"),
+        })),
         Kind::Site => per_node(json!({ "traffic": nullable(schema("SiteStatus")) })),
         Kind::Team => json!({ "type": "object", "properties": { "usage": schema("TeamUsage") } }),
         Kind::Token => per_node(json!({

@@ -59,6 +59,7 @@ struct Service {
     address: String,
     port: u16,
     weights: Option<Weights>,
+    create_index: u64,
 }
 
 #[derive(Deserialize)]
@@ -142,8 +143,11 @@ impl Client<'_> {
         instances.buffered(LOOKUP_MAX_COUNT).collect().await
     }
 
-    fn datacenter(&self) -> String {
-        self.spec.datacenter.as_ref().map(|it| format!("dc={}&", encoded(it))).unwrap_or_default()
+    /// The parameters of every query. Without `consistent`, a server that has just restarted responds with earlier states of the
+    /// catalog while it replays its log.
+    fn parameters(&self) -> String {
+        let datacenter = self.spec.datacenter.as_ref().map(|it| format!("dc={}&", encoded(it)));
+        format!("consistent&{}", datacenter.unwrap_or_default())
     }
 
     /// Gets `target` when it has changed, or after `wait`. The target ends with `?` or `&`.
@@ -154,7 +158,7 @@ impl Client<'_> {
     ) -> Result<T, Message> {
         let before = std::mem::take(&mut self.index);
         let target =
-            format!("{target}{}index={before}&wait={}s", self.datacenter(), wait.as_secs());
+            format!("{target}{}index={before}&wait={}s", self.parameters(), wait.as_secs());
         let (value, headers) =
             self.endpoint.get(&target, if before == 0 { Duration::ZERO } else { wait }).await?;
         let index = index_of(&headers)?;
@@ -175,8 +179,7 @@ fn index_of(headers: &HeaderMap) -> Result<u64, Message> {
 
 impl Entry {
     fn instance_name(&self) -> String {
-        let place = format!("{}.{}", self.node.name, self.node.datacenter);
-        instance_name(&self.service.id, place.trim_end_matches('.'))
+        instance_name(&self.service.id, &[&self.node.name, &self.node.datacenter])
     }
 
     /// Its condition and weight. As in Consul's DNS, a warning only changes the weight.
@@ -260,10 +263,11 @@ mod tests {
 
     #[test]
     fn different_ids_give_different_names() {
-        assert_eq!(instance_name("a-1", "n.dc1"), "a-1.n.dc1");
+        assert_eq!(instance_name("a.1", &["n", "dc1"]), "a.1.n.dc1");
+        assert!(instance_name("a", &["1.n", "dc1"]).starts_with("a.1_n.dc1.h"));
         let long = "a".repeat(200);
         for [one, other] in [["商店-甲", "商店-乙"], ["a:1", "a_1"], [&long, &long[1..]]] {
-            assert_ne!(instance_name(one, "n"), instance_name(other, "n"));
+            assert_ne!(instance_name(one, &["n"]), instance_name(other, &["n"]));
         }
     }
 

@@ -251,6 +251,22 @@ fn a_few_timeouts_in_the_stable_pool_do_not_excuse_a_slow_canary() {
 }
 
 #[test]
+fn long_polls_in_both_pools_do_not_hide_a_slow_canary() {
+    let mut random = StdRng::seed_from_u64(1);
+    for (median_us, is_slow) in [(320_000.0, true), (20_000.0, false)] {
+        let mut sample = Sample { duration_s: 3_600, ..Sample::default() };
+        for number in 0..600 {
+            let pools = [(&mut sample.stable, STEADY.median_us), (&mut sample.canary, median_us)];
+            for (counts, median_us) in pools {
+                let median_us = if number % 6 == 0 { 20e6 } else { median_us };
+                Service { median_us, ..STEADY }.serve(counts, &mut random);
+            }
+        }
+        assert_eq!(decide(&RolloutSettings::new("canary"), &sample) == Verdict::TooSlow, is_slow);
+    }
+}
+
+#[test]
 fn retries_count_against_a_canary_and_do_not_excuse_its_errors() {
     let pool = |error_count, retry_count| Counts {
         request_count: 1_000,

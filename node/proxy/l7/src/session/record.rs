@@ -465,6 +465,9 @@ impl Record {
         let start_ms = worker.context.clock.coarse_unix_ms().saturating_sub(total_us / 1_000);
         let none = LogFields::default();
         let filters = self.filters.as_deref().unwrap_or(&none);
+        let is_unexplained = self.is_abandoned && self.reason.is_none() && detail.is_empty();
+        let detail =
+            if is_unexplained { "failed, because the client gave up waiting" } else { detail };
         let awaited_pool = self.awaited_pool.as_ref().map(|pool| pool.name());
         let awaited_pool = awaited_pool.as_deref().unwrap_or_default();
         let record = AccessRecord {

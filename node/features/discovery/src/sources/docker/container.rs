@@ -109,7 +109,7 @@ impl Container {
         // The other names are the aliases of links, such as `/app/db`.
         let mut names = self.names.iter().flatten().map(|it| it.trim_start_matches('/'));
         let name = names.find(|it| !it.contains('/')).unwrap_or(&self.id);
-        instance_name(name, self.id.get(..SHORT_ID_BYTES).unwrap_or(&self.id))
+        instance_name(name, &[self.id.get(..SHORT_ID_BYTES).unwrap_or(&self.id)])
     }
 
     /// The container whose network it uses, which is another one with `--network container:NAME`.
@@ -174,10 +174,7 @@ impl Container {
                 "discovery.no_address",
                 "it has no IP address; connect it to a network, or set published_ports in the source"
             )),
-            _ => Location::Unknown(message!(
-                "discovery.several_networks",
-                "it is on several networks; set network in the source"
-            )),
+            _ => Location::Ambiguous,
         }
     }
 }

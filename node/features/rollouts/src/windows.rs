@@ -28,6 +28,8 @@ use crate::{Rollouts, Site, Sources, Traffic, rollouts};
 /// Path below `/peer/v1/`.
 const PEER_REPORT: &str = "rollouts/report";
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
+/// When a Consul agent restarts, all its checks are critical until they have run. They may recover this far apart.
+const RECOVERY_TIME: Duration = Duration::from_secs(30);
 
 /// Identifies a step: the UID of its site, and when it began.
 type Step = (String, u64);
@@ -53,6 +55,8 @@ struct Window {
     incidents: Sample,
     /// The revision of the canary's pool, and its enabled members, when the window was opened.
     version: (u64, BTreeSet<String>),
+    /// When the stable pool's discovery source last listed no healthy instance of it.
+    stable_unlisted_at: Option<Instant>,
 }
 
 /// The counts of the stable pool and the canary at one moment.
@@ -138,8 +142,12 @@ impl Windows {
                     slice: opened,
                     incidents,
                     version,
+                    stable_unlisted_at: None,
                 }
             });
+            if self.is_unlisted(&rollout.stable_pool) {
+                window.stable_unlisted_at = Some(Instant::now());
+            }
             if window.slice.at.elapsed().as_secs() >= SLICE_S {
                 let now = self.mark(&window.pools);
                 window.incidents.add_if_incident(&now.since(&window.slice));
@@ -155,18 +163,27 @@ impl Windows {
     /// None if this node has not seen the step begin.
     fn report(&self, step: &Step) -> Option<Report> {
         let open = self.lock();
-        let Window { pools, opened, inherited_count, recent, slice, incidents, .. } =
-            open.get(step)?;
+        let Window {
+            pools,
+            opened,
+            inherited_count,
+            recent,
+            slice,
+            incidents,
+            stable_unlisted_at,
+            ..
+        } = open.get(step)?;
         let ([stable, canary], now, mut incidents) = (pools, self.mark(pools), *incidents);
         incidents.add_if_incident(&now.since(slice));
         let serves = |pool: &str| {
             self.pools.borrow().get(pool).is_some_and(|it| it.has_available(1, now_ms()))
         };
         let canary_pool = self.pools.borrow().get(canary).cloned();
-        let is_ready = serves(canary)
-            && !canary_pool
-                .as_ref()
-                .is_some_and(|it| is_abandoned(canary, it.spec(), &(self.discovery)()));
+        let is_ready = serves(canary) && !self.is_unlisted(canary);
+        // If the source has lost both pools, that says nothing about the canary.
+        let is_common_loss = self.is_unlisted(canary)
+            && (self.is_unlisted(stable)
+                || stable_unlisted_at.is_some_and(|it| it.elapsed() < RECOVERY_TIME));
         // Members that are kept while their source cannot be read may run another version than the one that will be promoted.
         let is_outdated = (self.discovery)().iter().any(|source| {
             let is_unread = !source.is_connected && source.relayed_by.is_none();
@@ -184,11 +201,19 @@ impl Windows {
             earlier: opened.counts[0],
             inherited_count: *inherited_count,
             is_ready: is_ready && !overlaps && !is_outdated,
-            is_down: !is_ready && serves(stable) && !self.is_failing(stable),
+            is_down: !is_ready && !is_common_loss && serves(stable) && !self.is_failing(stable),
             is_stable_down: serves(canary) && !serves(stable),
             has_broken_member: members[1].iter().any(|it| is_broken(it, 0)),
             open_counts: members.each_ref().map(|it| it.iter().map(|it| it.in_flight).sum()),
             waiting_counts: members.map(|it| it.iter().map(waiting_count).sum()),
+        })
+    }
+
+    /// See [`is_abandoned`].
+    fn is_unlisted(&self, pool: &str) -> bool {
+        let found = self.pools.borrow().get(pool).cloned();
+        found.is_some_and(|it| {
+            !it.spec().services.is_empty() && is_abandoned(pool, it.spec(), &(self.discovery)())
         })
     }
 

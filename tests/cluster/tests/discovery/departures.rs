@@ -2,10 +2,11 @@
 
 use anyhow::{Context, Result, ensure};
 use ballast_model::api::ApplyReport;
-use ballast_test_support::Lab;
+use ballast_model::spec::site::rollout::RolloutState;
+use ballast_test_support::{Lab, wait_for};
 use serde_json::json;
 
-use super::{LIMIT, Pair, deregister, register, with_consul};
+use super::{LIMIT, Pair, deregister, expect_no_loss, register, with_consul};
 
 /// Whether the first node lists a member of this instance, even one that is draining.
 async fn expect_listed(pair: &Pair, id: &str, is_listed: bool) -> Result<()> {
@@ -145,4 +146,31 @@ async fn a_failed_instance_is_kept_until_another_service_works_at_its_address() 
     pair.expect_members(&["b"]).await?;
     consul.put("agent/check/pass/m", &json!(null)).await?;
     expect_listed(&pair, "b", false).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Consul; run `cargo xtask discovery`"]
+async fn a_rollout_waits_while_consul_lists_neither_pool() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let (pair, consul, origins) = with_consul(&lab).await?;
+    register(&consul, "next", "c", origins[2].http()).await?;
+    let services = json!([{ "source": "src", "service": "next" }]);
+    pair.cluster
+        .apply(&json!({ "pools": [{ "name": "next", "spec": { "services": services } }] }))
+        .await?;
+    pair.ctl("rollout start shop next").await?;
+    let state = async || pair.cluster.client().rollout("shop").await.map(|it| it.state).ok();
+    wait_for("the first step", LIMIT, async || state().await == Some(RolloutState::Running))
+        .await?;
+    for (ids, pool) in [(&["a", "b"][..], "pool shop"), (&["c"], "pool next")] {
+        for id in ids {
+            deregister(&consul, id).await?;
+        }
+        pair.expect_problem("discovery_empty", Some(pool)).await?;
+    }
+    // The leader checks the rollout several times meanwhile.
+    let load = pair.load().await?;
+    origins[2].wait_for_requests(50, LIMIT).await?;
+    ensure!(state().await == Some(RolloutState::Running));
+    expect_no_loss(load).await
 }

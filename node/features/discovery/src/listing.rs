@@ -126,7 +126,7 @@ pub(crate) fn has_tags(tags: &[String], wanted: &[String]) -> bool {
 }
 
 /// Joins a Consul instance's ID with its node and datacenter, or a container's name with its ID, in the characters that a member's
-/// name can have. Only `name` keeps its dots, so that it can be told from the `suffixes`.
+/// name can have. Only `name` keeps its dots, so that it can be separated from the `suffixes` again.
 /// If characters are lost, a hash is added. Instances with the same name would be drained together.
 pub(crate) fn instance_name(name: &str, suffixes: &[&str]) -> String {
     let plain = |text: &str, marks: &str| -> String {

@@ -89,10 +89,16 @@ fn Found(name: String, pool: Memo<Option<Resource<PoolView>>>) -> impl IntoView 
                     "member_failing" | "pool_failing" | "pool_fails_on_node"
                 ))
     };
+    let is_of_source = move |it: &Diagnostic| {
+        let source = it.resource.as_ref().filter(|_| it.code == "discovery_failing");
+        source.is_some_and(|source| {
+            pool.read().iter().flat_map(|it| &it.spec.services).any(|it| it.source == source.name)
+        })
+    };
     view! {
         <ObjectHead kind=Kind::Pool name=name.clone() />
         <ObjectTabs kind=Kind::Pool name>
-            {problems_where(is_of_pool)}
+            {problems_where(move |it| is_of_pool(it) || is_of_source(it))}
             <section class="card" aria-label=tr!("Summary")>
                 {move || view! { <HealthBar counts=summary::counts(&rows.read()) /> }}
                 {move || troubled(&rows.read(), live.now_ms.get())}

@@ -228,7 +228,7 @@ fn table(rollout: &Rollout, comparison: PoolComparison) -> AnyView {
     ];
     let left_s = u64::from(rollout.settings.step_s).saturating_sub(comparison.duration_s);
     let waiting = (rollout.state == RolloutState::Running).then(|| match left_s {
-        0 => say!("This step continues until there are enough responses to compare the pools."),
+        0 => say!("This step continues until the comparison is clear, no response is overdue, and the canary's members and discovery source work."),
         _ => say!("This step lasts at least another {span}.", span = format::span(left_s * 1_000)),
     });
     view! {

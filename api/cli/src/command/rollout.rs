@@ -220,7 +220,7 @@ fn progress(rollout: &rollout::Rollout) -> String {
     let elapsed_s = rollout.comparison.unwrap_or_default().duration_s;
     let until = match u64::from(rollout.settings.step_s).saturating_sub(elapsed_s) {
         _ if rollout.state != RolloutState::Running => String::new(),
-        0 => " until there are enough responses to compare the pools".to_owned(),
+        0 => " until the comparison is clear, no response is overdue, and the canary's members and discovery source work".to_owned(),
         left_s => format!(" for at least another {left_s} s"),
     };
     summary(rollout) + &until

@@ -73,6 +73,8 @@ pub struct PoolShard {
     /// 1xx to 5xx.
     responses: [Counter; STATUS_CLASS_COUNT],
     unanswered: Counter,
+    /// The same classes, for its responses that the cache has served again.
+    cached: [Counter; STATUS_CLASS_COUNT],
     /// What its clients got.
     pub outcomes: OutcomeCounters,
     retries_refused: Counter,
@@ -88,6 +90,7 @@ impl Default for PoolShard {
         Self {
             responses: array::from_fn(|_| Counter::default()),
             unanswered: Counter::default(),
+            cached: array::from_fn(|_| Counter::default()),
             retries_refused: Counter::default(),
             failures: OnceLock::new(),
             retries: OnceLock::new(),
@@ -105,6 +108,13 @@ impl PoolShard {
         match status_class(status) {
             Some(class) => self.responses[class].add(1),
             None => self.unanswered.add(1),
+        }
+    }
+
+    /// Counts a response that the cache has served in place of the pool. A 304 counts as the response that it confirms.
+    pub fn cached(&self, status: u16) {
+        if let Some(class) = status_class(if status == 304 { 200 } else { status }) {
+            self.cached[class].add(1);
         }
     }
 
@@ -203,6 +213,11 @@ impl PoolCounters {
     /// What all of its clients have got.
     pub fn outcomes(&self) -> Outcomes {
         OutcomeCounters::sum(self.shards.iter().map(|shard| &shard.outcomes))
+    }
+
+    /// The responses that the cache has served in its place, by class of status: 1xx to 5xx.
+    pub fn cached(&self) -> [u64; STATUS_CLASS_COUNT] {
+        array::from_fn(|class| self.shards.iter().map(|it| it.cached[class].value()).sum())
     }
 
     /// Everything that was counted, of all workers.

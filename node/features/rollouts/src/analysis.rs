@@ -50,6 +50,9 @@ pub(crate) struct Counts {
     /// Responses with a 3xx status.
     #[serde(default)]
     pub(crate) redirect_count: u64,
+    /// The responses that the cache has served in its place: all, those with a 4xx status, and redirects.
+    #[serde(default)]
+    pub(crate) cached_counts: [u64; 3],
     /// A histogram of the response times.
     pub(crate) buckets: [u64; BUCKET_COUNT],
     pub(crate) sum_us: u64,
@@ -114,6 +117,20 @@ pub(crate) fn failure_alone(
     let verdict = decide(settings, &Sample { stable, ..*sample });
     let fails = verdict == Verdict::TooManyErrors || verdict == Verdict::TooSlow && is_timed;
     (is_starved && fails).then_some(verdict)
+}
+
+/// The sample together with the cache's responses, if the canary then has clearly too many with a 4xx or 3xx status. The pool
+/// sends a missing file's 404 once, but every client gets it. The cache's responses say nothing about errors or response times.
+pub(crate) fn failure_in_cache(settings: &RolloutSettings, sample: &Sample) -> Option<Sample> {
+    let [stable, canary] = [sample.stable, sample.canary].map(|it| {
+        let [request_count, refused_count, redirect_count] = it.cached_counts;
+        let cached = Counts { request_count, refused_count, redirect_count, ..Counts::default() };
+        it.combine(&cached, u64::saturating_add)
+    });
+    let served = Sample { stable, canary, ..*sample };
+    let [_, refusals, redirects, _] = served.levels(settings.max_error_increase_percent / 100.0);
+    let fails = [refusals, redirects].iter().any(|(it, limit)| it.exceeds(*limit, FAIL_Z));
+    (fails && canary.cached_counts[0] > 0).then_some(served)
 }
 
 pub(crate) fn decide(settings: &RolloutSettings, sample: &Sample) -> Verdict {
@@ -276,6 +293,8 @@ impl Counts {
             retry_count: operation(self.retry_count, other.retry_count),
             refused_count: operation(self.refused_count, other.refused_count),
             redirect_count: operation(self.redirect_count, other.redirect_count),
+            cached_counts: [0, 1, 2]
+                .map(|i| operation(self.cached_counts[i], other.cached_counts[i])),
             buckets: std::array::from_fn(|i| operation(self.buckets[i], other.buckets[i])),
             sum_us: operation(self.sum_us, other.sum_us),
         }

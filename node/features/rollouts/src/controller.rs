@@ -13,7 +13,9 @@ use ballast_model::{
 use futures_util::future::join_all;
 use tokio::time::{MissedTickBehavior, interval};
 
-use crate::analysis::{HANGING_MAX_S, Sample, Verdict, decide, decide_step, failure_alone};
+use crate::analysis::{
+    HANGING_MAX_S, Sample, Verdict, decide, decide_step, failure_alone, failure_in_cache,
+};
 use crate::windows::{Report, gather};
 use crate::{Rollouts, Site, rollouts};
 
@@ -82,7 +84,9 @@ fn next(rollout: &Rollout, report: &Report) -> Option<(Rollout, &'static str)> {
         return is_ready.then(|| (next.advanced(), "the canary has an available member"));
     }
     let failure = |it: Sample| {
-        Some((failure_alone(&rollout.settings, rollout.percent(), &it, &report.earlier)?, it))
+        let alone = failure_alone(&rollout.settings, rollout.percent(), &it, &report.earlier);
+        let in_cache = || Some((Verdict::TooManyErrors, failure_in_cache(&rollout.settings, &it)?));
+        alone.map(|verdict| (verdict, it)).or_else(in_cache)
     };
     let (verdict, evidence) =
         failure(report.sample).or_else(|| failure(report.recent)).unwrap_or_else(|| {
@@ -173,6 +177,23 @@ mod tests {
         for (inherited_count, passes) in [(0, true), (30, false)] {
             let report = Report { sample, is_ready: true, inherited_count, ..Report::default() };
             assert_eq!(next(&rollout, &report).is_some(), passes);
+        }
+    }
+
+    #[test]
+    fn a_404_that_the_cache_repeats_fails_the_canary_but_a_cold_cache_does_not() {
+        let mut rollout = Rollout::new(RolloutSettings::new("v2"), "v1").advanced();
+        rollout.settings.step_s = 20;
+        let pool =
+            |cached_counts| Counts { request_count: 500, cached_counts, ..Counts::default() };
+        for (cached_counts, fails) in
+            [([400, 400, 0], true), ([400, 0, 400], true), ([9, 0, 0], false)]
+        {
+            let sample =
+                Sample { duration_s: 30, stable: pool([400, 0, 0]), canary: pool(cached_counts) };
+            let report = Report { sample, is_ready: true, ..Report::default() };
+            let (next, _) = next(&rollout, &report).unwrap();
+            assert_eq!(next.state == RolloutState::RolledBack, fails);
         }
     }
 }

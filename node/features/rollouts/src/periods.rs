@@ -303,6 +303,7 @@ fn add_up(recorded: &Recorded, is_http: bool, has_step: impl Fn(usize) -> bool) 
         request_count: success_count + error_count + responses(&["4xx"]),
         error_count,
         retry_count: 0,
+        cached_counts: [0; 3],
         refused_count: responses(&["4xx"]),
         redirect_count: responses(&["3xx"]),
         buckets: std::array::from_fn(|it| {

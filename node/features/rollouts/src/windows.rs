@@ -30,6 +30,8 @@ const PEER_REPORT: &str = "rollouts/report";
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 /// When a Consul agent restarts, all its checks are critical until they have run. They may recover this far apart.
 const RECOVERY_TIME: Duration = Duration::from_secs(30);
+/// Each pool has its own query, so a node may learn this much later that its source has lost the stable pool too.
+const LOSS_DELAY: Duration = Duration::from_secs(10);
 
 /// Identifies a step: the UID of its site, and when it began.
 type Step = (String, u64);
@@ -57,6 +59,8 @@ struct Window {
     version: (u64, BTreeSet<String>),
     /// When the stable pool's discovery source last listed no healthy instance of it.
     stable_unlisted_at: Option<Instant>,
+    /// Since when the canary's source has listed none.
+    canary_unlisted_since: Option<Instant>,
 }
 
 /// The counts of the stable pool and the canary at one moment.
@@ -143,11 +147,14 @@ impl Windows {
                     incidents,
                     version,
                     stable_unlisted_at: None,
+                    canary_unlisted_since: None,
                 }
             });
             if self.is_unlisted(&rollout.stable_pool) {
                 window.stable_unlisted_at = Some(Instant::now());
             }
+            let since = window.canary_unlisted_since.unwrap_or_else(Instant::now);
+            window.canary_unlisted_since = self.is_unlisted(pool).then_some(since);
             if window.slice.at.elapsed().as_secs() >= SLICE_S {
                 let now = self.mark(&window.pools);
                 window.incidents.add_if_incident(&now.since(&window.slice));
@@ -163,16 +170,8 @@ impl Windows {
     /// None if this node has not seen the step begin.
     fn report(&self, step: &Step) -> Option<Report> {
         let open = self.lock();
-        let Window {
-            pools,
-            opened,
-            inherited_count,
-            recent,
-            slice,
-            incidents,
-            stable_unlisted_at,
-            ..
-        } = open.get(step)?;
+        let window = open.get(step)?;
+        let Window { pools, opened, inherited_count, recent, slice, incidents, .. } = window;
         let ([stable, canary], now, mut incidents) = (pools, self.mark(pools), *incidents);
         incidents.add_if_incident(&now.since(slice));
         let serves = |pool: &str| {
@@ -181,9 +180,10 @@ impl Windows {
         let canary_pool = self.pools.borrow().get(canary).cloned();
         let is_ready = serves(canary) && !self.is_unlisted(canary);
         // If the source has lost both pools, that says nothing about the canary.
-        let is_common_loss = self.is_unlisted(canary)
-            && (self.is_unlisted(stable)
-                || stable_unlisted_at.is_some_and(|it| it.elapsed() < RECOVERY_TIME));
+        let is_common_loss = canary_pool.as_ref().is_some_and(|it| !it.spec().services.is_empty())
+            && (window.stable_unlisted_at.is_some_and(|it| it.elapsed() < RECOVERY_TIME)
+                || self.is_unlisted(canary)
+                    && window.canary_unlisted_since.is_none_or(|it| it.elapsed() < LOSS_DELAY));
         // Members that are kept while their source cannot be read may run another version than the one that will be promoted.
         let is_outdated = (self.discovery)().iter().any(|source| {
             let is_unread = !source.is_connected && source.relayed_by.is_none();
@@ -237,7 +237,9 @@ impl Windows {
         let (outcomes, totals) = (counters.outcomes(), counters.totals());
         // Outcomes leave these out, because the status reports a pool without members in another way.
         let unserved = totals.failures[FailureReason::NoMember.index()];
+        let cached = counters.cached();
         Counts {
+            cached_counts: [cached.iter().sum(), cached[3], cached[2]],
             request_count: outcomes.count + unserved,
             error_count: outcomes.failed_count + unserved,
             // A member that drops a request on a reused connection looks like one that has closed it while idle, so both count.

@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use ballast_model::spec::site::rollout::{RolloutAction, RolloutState};
 use ballast_test_support::wait::wait_for;
-use ballast_test_support::{Cluster, Lab};
+use ballast_test_support::{Cluster, Lab, Origin};
 use serde_json::json;
 
 use super::{LIMIT, Shop};
@@ -65,4 +65,26 @@ async fn the_rollback_of_a_commit_purges_the_responses_of_its_members() -> Resul
     ensure!(shop.get("a=b").await?.0 == "v2");
     client.undo(change).await?;
     wait_for_version(&shop, "v1").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_404_that_the_cache_repeats_rolls_the_canary_back() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let mut shop = start(&lab).await?;
+    let canary = Origin::start(&lab.host("canary", 21)?).await?;
+    canary.force_status(Some(404)).await?;
+    let at = canary.http();
+    shop.file["pools"][1]["spec"] =
+        json!({ "members": [{ "address": at.ip(), "port": at.port() }] });
+    let cache = json!({ "default_ttl": [{ "statuses": ["404"], "ttl_s": 600 }] });
+    shop.file["sites"][0]["spec"]["filters"] = json!({ "cache": cache });
+    shop.cluster.apply(&shop.file).await?;
+    shop.roll_out().await?;
+    let _load = shop.load(0);
+    let rollout = shop.wait_until(|it| !it.state.is_active()).await?;
+    let refused_count = rollout.comparison.unwrap_or_default().canary.client_error_count;
+    ensure!(rollout.state == RolloutState::RolledBack, "{rollout:?}");
+    canary.force_status(None).await?;
+    ensure!(canary.request_count().await? < refused_count, "{rollout:?}");
+    Ok(())
 }

@@ -3,17 +3,13 @@
 use ballast_model::spec::site::rollout::RolloutState;
 use ballast_model::{AnyDraft, Config};
 
-/// Removes the rollout from a site of this cluster's own backup, if a later change has moved the site to another pool. The
+/// Removes the rollout from a site of this cluster's own backup, if it has been finished or removed since. The
 /// site then gets the pool that it had in the backup.
 pub(super) fn remove_outdated(config: &Config, draft: &mut AnyDraft) {
     let AnyDraft::Site(draft) = draft else { return };
     let Some(stored) = config.sites.get(&draft.name).map(|it| &it.spec) else { return };
-    let has_moved = stored.rollout.as_ref().is_none_or(|it| {
-        let pool = stored.pool_of(it.settings.route.as_deref());
-        it.state == RolloutState::Finished
-            && pool.is_none_or(|pool| ![&it.stable_pool, &it.settings.pool].contains(&pool))
-    });
-    draft.spec.rollout.take_if(|it| has_moved && it.state != RolloutState::Finished);
+    let has_ended = stored.rollout.as_ref().is_none_or(|it| it.state == RolloutState::Finished);
+    draft.spec.rollout.take_if(|it| has_ended && it.state != RolloutState::Finished);
 }
 
 #[cfg(test)]
@@ -41,7 +37,7 @@ mod tests {
             (site("v1", Some(Running), 1), ("v1", Some(Running))),
             (site("v3", None, 0), ("v1", None)),
             (site("v3", Some(Finished), 2), ("v1", Some(Finished))),
-            (site("v2", Some(Finished), 2), ("v2", Some(Finished))),
+            (site("v2", Some(Finished), 2), ("v1", Some(Finished))),
         ] {
             let pools =
                 ["v1", "v2", "v3"].map(|it| AnyDraft::Pool(Draft::new(it, PoolSpec::default())));

@@ -305,7 +305,11 @@ impl Exchange<'_> {
         let ending = match local {
             Ok(local) => {
                 request.body.discard_received(self.client);
-                self.respond(Reply::to(session, request), local, Some(filters)).await
+                let ending = self.respond(Reply::to(session, request), local, Some(filters)).await;
+                if filters.is_cached() {
+                    request.pool.shard().cached(self.record.status);
+                }
+                ending
             }
             Err(ending) => ending,
         };
